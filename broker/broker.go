@@ -57,6 +57,7 @@ type Broker struct {
 	owners  storage.Owners
 	blocks  *blocks.Manager
 	store   *logstore.Store // nil unless UsesEngine
+	roster  *cluster.Roster // nil without a store or a cluster
 	parts   part.Stores
 	memory  *backpressure.Controller
 
@@ -109,6 +110,11 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
 	})
 	b.parts = &jsstore.Stores{Server: b.server, API: b.startedAPI.Load, LostFront: b.blocks.LostFront}
+	if UsesEngine && cfg.clustered() {
+		if b.roster, err = cluster.OpenRoster(cfg.Name, cfg.Data, cfg.Brokers, cfg.Log); err != nil {
+			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
+		}
+	}
 	if UsesEngine {
 		b.store = newStore(b)
 		b.parts = b.store
@@ -123,7 +129,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.engine = embedded.New(b.embedded(ctx))
 	b.openGate(ctx)
 	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
-		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered(), Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
+		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered() || UsesEngine, Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
 	})
 	if err == nil {
 		err = b.start(ctx)
@@ -186,7 +192,7 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 			return err
 		}
 		if b.store != nil {
-			if err := b.store.Start(context.WithoutCancel(ctx)); err != nil {
+			if err := b.startStore(ctx); err != nil {
 				return err
 			}
 		}
@@ -224,7 +230,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.api = b.engine.API()
 	b.startedAPI.Store(b.api)
 	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, AllReported: func() bool { return b.reports.AllReported(b.cfg.Brokers) }}
-	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports)
+	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports).WithStore(b.store, b.roster)
 	if err := b.blocks.Start(ctx, b.api); err != nil {
 		return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 	}
@@ -263,7 +269,7 @@ func (b *Broker) start(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 	}
 	if b.store != nil {
-		if err := b.createSenderStream(ctx); err != nil {
+		if err := b.joinCluster(ctx); err != nil {
 			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 		}
 	}
@@ -420,11 +426,19 @@ func (b *Broker) Conn() *nats.Conn { return b.api.Conn }
 // done to progress. Producers get "no responders" while their log changes its leader. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
 func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
+	if b.store != nil {
+		return b.handOverShards(ctx, fit, progress)
+	}
 	return b.leads().HandOver(ctx, b.reports.CaughtUp(fit), progress)
 }
 
 // Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
+	if b.store != nil {
+		if moved, err := b.store.Rebalance(ctx, fit); moved || err != nil {
+			return moved, err
+		}
+	}
 	return b.leads().Rebalance(ctx, b.reports.CaughtUp(fit))
 }
 
@@ -433,6 +447,9 @@ func (b *Broker) Outdated() []string { return b.reports.Outdated() }
 
 // TakeLead makes this broker the leader of a replicated log.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
+	if b.store != nil {
+		return b.store.TakeLead(ctx, id)
+	}
 	return b.leads().TakeLead(ctx, id)
 }
 

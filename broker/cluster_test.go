@@ -251,7 +251,7 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	await(t, func() bool { _, known := l.broker.KnownLeader(id); return !known })
-	if !l.broker.server().JetStreamIsStreamLeader(datadir.AppAccount, id.Stream()) {
+	if !UsesEngine && !l.broker.server().JetStreamIsStreamLeader(datadir.AppAccount, id.Stream()) {
 		t.Error("the loss of quorum was not detected before the leader stepped down, which takes seconds")
 	}
 }
@@ -283,6 +283,7 @@ func checkFetchLimit(t *testing.T, brokers []*Broker) {
 // checkRaftSubjects fails if a new nats-server version changes the subjects of Raft groups. A broker could then vote on
 // logs whose tail it has lost, so cluster.Isolation must be updated.
 func checkRaftSubjects(t *testing.T, brokers []*Broker) {
+	skipOnEngine(t, "a Raft group for each log")
 	for _, b := range brokers {
 		subjects, err := cluster.GroupSubjects(b.cfg.Data)
 		if err != nil || len(subjects) == 0 {
@@ -367,6 +368,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 // renewWhileOpening simulates brokers that return one by one after a power failure. Each requests the configured number
 // of copies while the first rebuilds them.
 func renewWhileOpening(t *testing.T, brokers []*Broker) {
+	skipOnEngine(t, "copies that diverge after a power failure")
 	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
 	if err != nil {
@@ -567,6 +569,9 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 
 // writesDirectly reports whether Appenders can call the server directly for the log.
 func writesDirectly(l *CommitLog) bool {
+	if UsesEngine {
+		return l.broker.store.Leads(l.id)
+	}
 	_, err := private.WriterOf(l.broker.server(), datadir.AppAccount, l.id.Stream())
 	return err == nil
 }
@@ -575,5 +580,13 @@ func writesDirectly(l *CommitLog) bool {
 func stepDown(b *Broker, id geo.CommitLog) {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
+	if UsesEngine && b.store.Leads(id) {
+		_ = b.store.HandOver(ctx, func(string) bool { return true }, func(int, int) {})
+		return
+	}
+	if UsesEngine {
+		_ = b.TakeLead(ctx, id)
+		return
+	}
 	_ = b.api.Call(ctx, "STREAM.LEADER.STEPDOWN."+id.Stream(), nil, nil)
 }

@@ -84,6 +84,8 @@ type Config struct {
 	Shut []geo.Topic
 	// HeldReads lists the streams that clients cannot read until gate.Gate.ReleaseReads.
 	HeldReads []string
+	// Copied means that Data may be an older copy of itself, as after a restore. Set it at each start until Open has succeeded.
+	Copied bool
 	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because
 	// the directory is new, copied or incompletely written. Open then checks with the cluster before clients of other
 	// servers can write here, which costs an extra server restart.

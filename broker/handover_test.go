@@ -109,7 +109,7 @@ func TestHandOverStoresAPublishThatIsRoutedLate(t *testing.T) {
 	for range 5 {
 		var leader int
 		await(t, func() bool {
-			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.server().JetStreamIsStreamLeader(datadir.AppAccount, orders.Stream()) })
+			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.parts.Leads(orders) })
 			return leader >= 0
 		})
 		err = publishAcrossHandOver(t, brokers[leader], brokers[(leader+1)%len(brokers)])
@@ -132,6 +132,13 @@ func publishAcrossHandOver(t *testing.T, leader, follower *Broker) error {
 	}
 	subscribed := func() bool { return app.SubscriptionInterest("orders.other") }
 	await(t, subscribed)
+	if UsesEngine { // the follower's gate closes first
+		probe := connect(t, follower)
+		subscribed = func() bool {
+			_, err := probe.Request("orders.other", nil, time.Second)
+			return !errors.Is(err, nats.ErrNoResponders)
+		}
+	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()

@@ -85,7 +85,9 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 			}
 			return err == nil
 		})
-		await(t, func() bool { return publish(0, 0) == nil }) // its own clients are blocked only by the gate
+		if !UsesEngine { // the engine fences the queue
+			await(t, func() bool { return publish(0, 0) == nil }) // its own clients are blocked only by the gate
+		}
 		for range 20 {
 			if err := publish(1, 0); !errors.Is(err, nats.ErrNoResponders) {
 				t.Fatalf("before the queue of %s was opened: %v", brokers[0].Name(), err)

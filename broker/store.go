@@ -18,12 +18,23 @@ import (
 
 // newStore returns the broker's storage, which is started before each server.
 func newStore(b *Broker) *logstore.Store {
-	return logstore.New(logstore.Config{
+	cfg := logstore.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
 		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Log: b.cfg.Log,
-	})
+	}
+	if b.roster != nil {
+		cfg.Roster = b.roster
+		cfg.Copied = b.cfg.Copied
+		cfg.Stalled = b.cfg.Stalled
+		cfg.HasInterest = b.hasInterest
+		cfg.Elected = b.elected
+		cfg.Fence = func(id geo.CommitLog, c server.StreamConfig) server.StreamConfig {
+			return streams.Fence(c, id, b.cfg.Secret)
+		}
+	}
+	return logstore.New(cfg)
 }
 
 func (b *Broker) isLazy(id geo.CommitLog) bool {
@@ -57,25 +68,6 @@ func (b *Broker) sendQueue() (publish.SendQueue, error) {
 		return nil, err
 	}
 	return sender, nil
-}
-
-// createSenderStream creates the empty stream whose send queue carries this broker's deliveries and acknowledgements.
-func (b *Broker) createSenderStream(ctx context.Context) error {
-	cfg := server.StreamConfig{Name: jsapi.SenderStream, Storage: server.FileStorage, Replicas: 1}
-	if b.cfg.clustered() {
-		cfg.Name += "-" + b.token("sender at " + b.cfg.Name)[:8]
-		cfg.Placement = streams.PlacementAt(b.cfg.Name)
-	}
-	cfg.Subjects = []string{"geomq.sender." + cfg.Name} // clients may not publish there
-	return b.Await(ctx, "the stream for deliveries", func() error {
-		if _, err := b.api.LocalStore(cfg.Name); err == nil {
-			return nil
-		}
-		if err := b.api.Create(ctx, cfg); err != nil {
-			return err
-		}
-		return b.api.SyncConfiguration(cfg.Name)
-	})
 }
 
 // producers implements logstore.Producers.
@@ -112,7 +104,9 @@ func (p producers) CheckPublish(id geo.CommitLog, subject string, header func(st
 	return publish.Verdict(p.b.virtual.CheckPublish(id, subject, header))
 }
 
-func (p producers) Block([]geo.CommitLog) (unblock func(), err error) { return func() {}, nil }
+func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
+	return p.b.gate.Suspend(topics)
+}
 
 // reservation implements publish.Reservation with Config.Reserved.
 type reservation struct {

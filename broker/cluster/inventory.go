@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -35,6 +36,8 @@ type Inventory struct {
 	stale   *datadir.StaleDirs
 	cache   stateCache
 	reports ReportSource
+	store   *logstore.Store // nil if the logs are JetStream's streams
+	roster  *Roster         // nil without a store or a cluster
 }
 
 // ReportSource returns the latest report of a log's leader, and whether a broker's disk is stalled. *Reports implements it.
@@ -90,6 +93,9 @@ func (h *Held) Agrees() bool {
 // CommitLogs lists the cluster's logs, sorted by stream name. It takes about 300 ms longer if a log's leader does not
 // respond.
 func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
+	if !v.api.Standalone && v.store != nil {
+		return v.queryStore(ctx)
+	}
 	if !v.api.Standalone {
 		return v.queryLeaders(ctx)
 	}
@@ -180,7 +186,7 @@ func (v *Inventory) merge(existing []geo.CommitLog, infos map[string]*server.Str
 		held.ID = id
 		switch {
 		case fromLeader:
-		case held.Role != "" && hasQuorum(v.raft(held.group)):
+		case held.Role != "" && v.hasLeader(held):
 			held.Silent = time.Time{}
 		case held.Silent.IsZero():
 			if report := v.reports.Of(id); report.At.After(held.lastSeen) {

@@ -40,6 +40,7 @@ type Isolation struct {
 func NewIsolation(cfg IsolationConfig) (i *Isolation, err error) {
 	i = &Isolation{cfg: cfg}
 	if cfg.Standalone {
+		i.cfg.Checkpoint = nil
 		return i, nil
 	}
 	if i.cfg.Checkpoint != nil {

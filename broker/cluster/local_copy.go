@@ -22,6 +22,9 @@ type OwnCopy struct {
 
 // OwnCopies returns this broker's local copy of each log.
 func (v *Inventory) OwnCopies() (map[geo.CommitLog]OwnCopy, error) {
+	if v.store != nil {
+		return v.storedCopies(), nil
+	}
 	own, err := v.Streams()
 	if err != nil {
 		return nil, fmt.Errorf("list the copies on %s: %w", v.name, err)

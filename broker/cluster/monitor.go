@@ -11,6 +11,7 @@ import (
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
+	"geomq/geo"
 	"geomq/internal/sys"
 )
 
@@ -92,7 +93,7 @@ func (m *monitor) tick(s *server.Server) {
 		m.inspect(nodes, peers)
 	}
 	report := message{
-		Broker: m.reports.name, Ends: m.api.LedEnds(m.logs), Settled: settled, CatchingUp: m.catchingUp,
+		Broker: m.reports.name, Ends: m.ledEnds(), Settled: settled, CatchingUp: m.catchingUp,
 		Delay: m.detector.delay().Truncate(10 * time.Millisecond), Generation: generation, SupportsCursors: true,
 	}
 	if m.reports.cursors != nil {
@@ -105,6 +106,13 @@ func (m *monitor) tick(s *server.Server) {
 		m.body, _ = json.Marshal(report) // cannot fail: only strings and numbers
 	}
 	_ = m.api.System.Publish(reportSubject, m.body) // on failure, other brokers query the leaders
+}
+
+func (m *monitor) ledEnds() map[string]geo.Offset {
+	if m.api.Parts != nil {
+		return m.api.Parts.LedEnds()
+	}
+	return m.api.LedEnds(m.logs)
 }
 
 // inspect lists the local logs, and checks the copies that wait for their leaders' entries.

@@ -28,6 +28,9 @@ func (v *Inventory) Neighbours() ([]string, error) {
 
 // Keeps reports whether this broker has files of a log, even if it cannot serve it yet.
 func (v *Inventory) Keeps(id geo.CommitLog) bool {
+	if v.store != nil {
+		return v.store.Keeps(id)
+	}
 	_, err := os.Stat(datadir.Stream(v.api.Data, id.Stream()))
 	return err == nil
 }

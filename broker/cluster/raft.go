@@ -10,7 +10,12 @@ import (
 )
 
 // Term returns the local Raft term of a log's stream, or 0 if this broker has no copy or the only one.
-func (v *Inventory) Term(h Held) uint64 { return v.raft(h.group).Term }
+func (v *Inventory) Term(h Held) uint64 {
+	if v.store != nil {
+		return v.store.CopyTerm(h.ID)
+	}
+	return v.raft(h.group).Term
+}
 
 // raft returns this broker's state in a Raft group, or the zero value if it is not a member.
 func (v *Inventory) raft(group string) (part server.RaftzGroup) {

@@ -281,15 +281,6 @@ func (p producers) Part(info shard.Info) publish.Part {
 
 func (producers) Changed() <-chan struct{} { return nil }
 
-// Block closes whole logs, and so must not be called for two shards of one log at once.
-func (p producers) Block(ids []geo.CommitLog) (unblock func(), err error) {
-	for _, id := range ids {
-		err = errors.Join(err, p.gate.Block(p.parts[id].Topics))
-	}
-	unblock = func() {
-		for _, id := range ids {
-			_ = p.admit(p.parts[id]) // it has succeeded at the start
-		}
-	}
-	return unblock, err
+func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
+	return p.gate.Suspend(topics)
 }

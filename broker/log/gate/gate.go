@@ -56,7 +56,9 @@ type Gate struct {
 	mu      sync.Mutex              // guards the fields below and serializes changes
 	blocked map[geo.Topic]bool      // blocked topics
 	spread  map[geo.Topic][]Mapping // mappings for the topics of logs with several queues
-	routers []*keyRouter            // route messages to queues by a header
+	// suspended counts the calls of Suspend for each topic. Its mapping then blocks it, whatever spread says.
+	suspended map[geo.Topic]int
+	routers   []*keyRouter // route messages to queues by a header
 	// virtual are the names of virtual streams.
 	virtual map[string]bool
 	// withheld are the streams that clients may not read, and withheldWhy the reason.
@@ -72,6 +74,7 @@ func New(cfg Config) *Gate {
 	for _, name := range cfg.Protected {
 		g.Protect(name)
 	}
+	g.suspended = map[geo.Topic]int{}
 	g.heldReads = map[string]bool{}
 	for _, stream := range cfg.HeldReads {
 		g.heldReads[stream] = true
@@ -115,7 +118,7 @@ func (g *Gate) Admit(topics []geo.Topic) error {
 	}
 	app, err := g.cfg.Server().LookupAccount(datadir.AppAccount)
 	for _, topic := range topics {
-		if err == nil {
+		if err == nil && g.suspended[topic] == 0 {
 			g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), nil)
 		}
 		delete(g.blocked, topic)
@@ -145,6 +148,11 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	}
 	for _, lead := range g.spread {
 		if err := addMappings(s, lead); err != nil {
+			return err
+		}
+	}
+	for topic := range g.suspended {
+		if err := g.setOpen(s, topic, false); err != nil {
 			return err
 		}
 	}

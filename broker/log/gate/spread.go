@@ -58,11 +58,13 @@ func (g *Gate) route(log geo.LogName, topics []geo.Topic, s geo.Spread, away []g
 	}
 	for _, topic := range topics {
 		route := g.mappingsOf(log, topic, s, away)
-		if err := addMappings(g.cfg.Server(), route); err != nil {
-			return fmt.Errorf("route %s to its queues: %w", log, err)
+		if g.suspended[topic] == 0 {
+			if err := addMappings(g.cfg.Server(), route); err != nil {
+				return fmt.Errorf("route %s to its queues: %w", log, err)
+			}
+			// A blocked topic stays blocked up to here, because the older mapping wins.
+			g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), route)
 		}
-		// A blocked topic stays blocked up to here, because the older mapping wins.
-		g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), route)
 		g.spread[topic] = route
 		delete(g.blocked, topic)
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -104,7 +105,10 @@ func (s *Store) Create(ctx context.Context, id geo.CommitLog, definition server.
 	if err := s.Seals(id).create(ctx); err != nil {
 		return err
 	}
-	r := s.define(&have.Info, &definition)
+	r, err := s.defineNew(ctx, &have.Info, &definition)
+	if err != nil {
+		return err
+	}
 	if first := geo.Offset(definition.FirstSeq); first > 1 {
 		err = s.do(ctx, engine.Request{Part: id, IfMetadata: r.IfMetadata, Skip: first - 1, Trim: first})
 	}
@@ -130,7 +134,11 @@ func (s *Store) createPart(ctx context.Context, id geo.CommitLog, p engine.Place
 // called again.
 func (s *Store) Change(ctx context.Context, id geo.CommitLog, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
 	for {
-		if err := s.tryChange(ctx, id, edit); !isConflict(err) {
+		err := s.tryChange(ctx, id, edit)
+		if err == nil {
+			return s.saveDefinition(ctx, id)
+		}
+		if !isConflict(err) {
 			return err
 		}
 	}
@@ -159,6 +167,7 @@ func (s *Store) tryChange(ctx context.Context, id geo.CommitLog, edit func(*serv
 	if !trusted && *r.Config == have.Config && maps.Equal(r.Metadata, r.IfMetadata) {
 		return nil
 	}
+	r.Metadata[revisionKey] = strconv.FormatUint(revisionOf(&have.Info)+1, 10)
 	before, _ := s.definitions.of(&have.Info) // infoOf has decoded it
 	if err := s.checkOverlap(id, before, &next); err != nil {
 		return err
@@ -176,6 +185,9 @@ func receivesSame(a, b *server.StreamConfig) bool {
 
 // Remove removes a log with its seals and cursors, if it exists.
 func (s *Store) Remove(ctx context.Context, id geo.CommitLog) error {
+	if err := jsapi.Retry(ctx, func() error { return s.forgetDefinition(ctx, id) }); err != nil {
+		return err
+	}
 	// The seals go first, or a failure could leave them to the next log of that name.
 	for _, part := range []geo.CommitLog{sealsOf(id), id} {
 		err := jsapi.Retry(ctx, func() error {

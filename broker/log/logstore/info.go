@@ -59,11 +59,7 @@ func (s *Store) infoOf(state *engine.State) (*server.StreamInfo, error) {
 		info.Config.Metadata[streams.DoubtKey] = "shard " + state.Shard
 	}
 	if s.clustered() {
-		info.Cluster = &server.ClusterInfo{Name: s.cfg.Cluster, Leader: state.Leader}
-	}
-	if state.Term > 0 {
-		info.Cluster.RaftGroup = state.Shard
-		info.Cluster.LeaderSince = new(state.Since.UTC())
+		info.Cluster = s.clusterInfoOf(state)
 	}
 	return info, nil
 }
@@ -82,27 +78,24 @@ func (s *Store) Names() []geo.CommitLog {
 // Infos is like Info for all logs of the region, in the order of Names. silent has those whose leaders have not answered before ctx
 // has ended.
 func (s *Store) Infos(ctx context.Context) (infos []*server.StreamInfo, silent []geo.CommitLog, _ error) {
-	if s.engine.Load() == nil {
+	e := s.engine.Load()
+	if e == nil {
 		return nil, nil, classified{errStopped, jsapi.ErrNotYet}
 	}
-	ids := s.Names()
-	infos = make([]*server.StreamInfo, len(ids))
-	errs := make([]error, len(ids))
-	var remote []int
-	for i, id := range ids {
-		if state, leads := s.ledState(id); leads {
-			infos[i], errs[i] = s.infoOf(&state)
-		} else {
-			remote = append(remote, i)
+	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
+	defer cancel()
+	states, silent := e.States(ctx)
+	for id, state := range states {
+		info, err := s.infoOf(&state)
+		if err == nil {
+			infos = append(infos, info)
+		} else if jsapi.IgnoreNoStream(err) != nil {
+			silent = append(silent, id)
 		}
 	}
-	forEach(remote, func(i int) { infos[i], errs[i] = s.Info(ctx, ids[i]) })
-	for i, err := range errs {
-		if jsapi.IgnoreNoStream(err) != nil {
-			silent = append(silent, ids[i])
-		}
-	}
-	return slices.DeleteFunc(infos, func(info *server.StreamInfo) bool { return info == nil }), silent, nil
+	slices.SortFunc(infos, func(a, b *server.StreamInfo) int { return cmp.Compare(a.Config.Name, b.Config.Name) })
+	slices.SortFunc(silent, func(a, b geo.CommitLog) int { return cmp.Compare(a.Stream(), b.Stream()) })
+	return infos, silent, nil
 }
 
 // forEach makes up to maxQueries calls at once, and waits for all of them.

@@ -20,7 +20,7 @@ type Producers interface {
 	// Policy returns an origin's Reservation, Checker, Confirmer and Latency.
 	Policy(id geo.CommitLog, replicated bool) publish.Part
 	// Block is that of engine.Producers.
-	Block(ids []geo.CommitLog) (unblock func(), err error)
+	Block(topics geo.Topics) (unblock func(), err error)
 }
 
 // producers implements engine.Producers.
@@ -30,6 +30,12 @@ func (p producers) Part(info shard.Info) publish.Part {
 	definition, err := p.store.definitions.of(&info)
 	if err != nil {
 		return publish.Part{}
+	}
+	if !p.store.admitting.Load() {
+		return publish.Part{}
+	}
+	if elected := p.store.cfg.Elected; elected != nil && p.store.clustered() { // the engine asks for all parts in each new term
+		elected(info.ID)
 	}
 	topics := streams.TopicsOf(definition)
 	spread, err := streams.SpreadOf(definition)
@@ -46,10 +52,10 @@ func (p producers) Part(info shard.Info) publish.Part {
 	return part
 }
 
-func (producers) Changed() <-chan struct{} { return nil }
+func (p producers) Changed() <-chan struct{} { return p.store.admitted.Receive() }
 
-func (p producers) Block(ids []geo.CommitLog) (func(), error) {
-	return p.store.cfg.Producers.Block(ids)
+func (p producers) Block(topics geo.Topics) (func(), error) {
+	return p.store.cfg.Producers.Block(topics)
 }
 
 // AwaitProducers is engine.Engine.AwaitProducers.

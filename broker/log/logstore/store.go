@@ -31,13 +31,19 @@ func Dir(data string) string { return filepath.Join(data, "store") }
 // Config configures a Store. See broker.Config for the undocumented fields.
 type Config struct {
 	Name, Cluster, Data string
-	// Brokers lists the brokers of the cluster at the start, and is empty for a standalone broker.
-	Brokers []string
-	// Copied, System, App and Publish are as in engine.Config.
-	Copied  bool
-	System  func() wire.Config
-	App     publish.Broker
-	Publish publish.Config
+	// Roster is nil for a standalone broker. Otherwise it must know the brokers before Start, and Fence is required.
+	Roster Roster
+	// Fence returns the fenced form of a definition.
+	Fence func(geo.CommitLog, server.StreamConfig) server.StreamConfig
+	// Elected, if set, is called when this broker has begun to lead a log of a cluster, and perhaps again. It must not block.
+	Elected func(geo.CommitLog)
+	// These are as in engine.Config. Copied applies until a Start has succeeded.
+	HasInterest func(subject string) bool
+	Stalled     func() bool
+	Copied      bool
+	System      func() wire.Config
+	App         publish.Broker
+	Publish     publish.Config
 
 	Producers Producers
 	// Memory is the node's budget, or nil.
@@ -57,6 +63,10 @@ type Store struct {
 	// running is cancelled when the engine stops.
 	running atomic.Pointer[context.Context]
 
+	// admitting is false while a start must keep producers out, and admitted signals its end.
+	admitting atomic.Bool
+	admitted  sys.Notifier
+
 	lifecycle sync.Mutex // held by Start and Stop
 	stopTasks func()
 }
@@ -64,7 +74,7 @@ type Store struct {
 // New returns a Store that is stopped.
 func New(cfg Config) *Store { return &Store{cfg: cfg} }
 
-func (s *Store) clustered() bool { return len(s.cfg.Brokers) > 0 }
+func (s *Store) clustered() bool { return s.cfg.Roster != nil }
 
 // Start opens the engine unless it is open. The caller must hold the lock on the data directory. Start reports lasting failures
 // through ctx.
@@ -78,12 +88,21 @@ func (s *Store) Start(ctx context.Context) error {
 	if err := sys.MkdirDurably(dir); err != nil {
 		return err
 	}
-	e, err := engine.Open(ctx, withinBudget(s.cfg.Memory, engine.Config{
-		Broker: s.cfg.Name, Region: s.cfg.Brokers, FS: vfs.OS(dir), Copied: s.cfg.Copied,
+	cfg := engine.Config{
+		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
-	}))
+	}
+	if s.clustered() {
+		cfg.Region = s.cfg.Roster.Brokers()
+		cfg.Removed = s.cfg.Roster.Removed
+	}
+	s.admitting.Store(!s.clustered())
+	e, err := engine.Open(ctx, withinBudget(s.cfg.Memory, cfg))
 	if err != nil {
 		return err
+	}
+	if err := s.prepareMember(ctx, e); err != nil {
+		return errors.Join(err, e.Close())
 	}
 	if err := s.reportLostTails(ctx, e); err != nil {
 		return errors.Join(err, e.Close())
@@ -94,6 +113,9 @@ func (s *Store) Start(ctx context.Context) error {
 
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.enforceRetention(ctx, e) })
+	if s.clustered() {
+		tasks.Go(func() { s.followRoster(ctx, e) })
+	}
 	s.stopTasks = func() {
 		cancel(classified{errStopped, jsapi.ErrRefused})
 		tasks.Wait()

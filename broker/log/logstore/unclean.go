@@ -39,14 +39,15 @@ func (s *Store) reportLostTails(ctx context.Context, e *engine.Engine) error {
 	return nil
 }
 
-// Failing returns why the Store must be stopped and started again, or nil.
+// Failing returns why the Store must be stopped and started again, or nil. That is never because of a replicated shard, which
+// other brokers take over while it is opened again.
 func (s *Store) Failing() error {
 	e := s.engine.Load()
 	if e == nil {
 		return nil
 	}
 	for _, status := range e.Shards() {
-		if status.Stuck && !s.clustered() {
+		if status.Stuck && status.IsSingleCopy() {
 			return errors.New(status.Error)
 		}
 	}

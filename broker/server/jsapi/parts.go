@@ -19,6 +19,8 @@ type Parts interface {
 	// Names lists all logs.
 	Names() []geo.CommitLog
 	Leads(id geo.CommitLog) bool
+	// LedEnds returns the last offsets of the logs that this broker leads with a quorum, by stream.
+	LedEnds() map[string]geo.Offset
 }
 
 // partOf reports whether Config.Parts has to describe a stream.

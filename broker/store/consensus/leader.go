@@ -27,6 +27,7 @@ type leader struct {
 	rounds    []readRound
 	lastRound uint64
 	membership
+	followerTracker
 }
 
 // readRound is one request for a read index. Its answer also serves the reads of earlier rounds, because it is newer than they are.
@@ -66,6 +67,7 @@ func (m *Member) updateLeadership() {
 	if m.Writer() == nil && isReady {
 		m.term = last.Term
 		m.confirmedAt.Store(new(m.now))
+		m.publishFollowers()
 		m.Lead(m.term)
 	}
 }
@@ -108,6 +110,7 @@ func (m *Member) tickLeader() {
 		m.beginRound(nil)
 	}
 	m.Writer().SetPeersFull(m.needsFullDisk())
+	m.publishFollowers()
 	m.reconcile()
 }
 

@@ -100,7 +100,8 @@ type Member struct {
 	waitingReads []func(error)
 	requests     []*message
 
-	status atomic.Pointer[Status]
+	status    atomic.Pointer[Status]
+	followers atomic.Pointer[[]Follower]
 	// confirmedAt is a time at which this member was the leader.
 	confirmedAt atomic.Pointer[time.Time]
 }

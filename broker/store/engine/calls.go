@@ -26,21 +26,22 @@ const (
 	callTimeout = 10 * time.Second
 )
 
-// operation is the type of a call. The first three concern a broker, and the others the leader of call.Shard.
+// operation is the type of a call. The first four concern a broker, and the others the leader of call.Shard.
 type operation string
 
 const (
-	opReport   operation = "report" // on call.Shard, or on all shards if that is ""
-	opBlock    operation = "block"  // see blockProducers
-	opRuns     operation = "runs"   // fails unless the broker is running a move
-	opHandOver operation = "hand over"
-	opRead     operation = "read"
-	opChange   operation = "change"
-	opCreate   operation = "create"
-	opRemove   operation = "remove"
-	opList     operation = "list"
-	opInspect  operation = "inspect"
-	opMove     operation = "move"
+	opReport    operation = "report" // on call.Shard, or on all shards if that is ""
+	opInventory operation = "inventory"
+	opBlock     operation = "block" // see blockProducers
+	opRuns      operation = "runs"  // fails unless the broker is running a move
+	opHandOver  operation = "hand over"
+	opRead      operation = "read"
+	opChange    operation = "change"
+	opCreate    operation = "create"
+	opRemove    operation = "remove"
+	opList      operation = "list"
+	opInspect   operation = "inspect"
+	opMove      operation = "move"
 )
 
 // call is a request to a broker, which may be this one.
@@ -54,19 +55,20 @@ type call struct {
 	Query   Query     `json:",omitzero"`
 	Move    *moveCall `json:",omitzero"`
 
-	// Successor is the broker to hand over to, or "" for any. Parts and Subject are the arguments of blockProducers.
-	Successor string          `json:",omitzero"`
-	Parts     []geo.CommitLog `json:",omitzero"`
-	Subject   string          `json:",omitzero"`
+	// Successor is the broker to hand over to, or "" for any. Topics and Subject are the arguments of blockProducers.
+	Successor string     `json:",omitzero"`
+	Topics    geo.Topics `json:",omitzero"`
+	Subject   string     `json:",omitzero"`
 }
 
 type reply struct {
-	ID      uint64
-	Error   *remoteError  `json:",omitzero"`
-	Result  Result        `json:",omitzero"`
-	Reports []shardReport `json:",omitzero"`
-	Closing bool          `json:",omitzero"`
-	Move    *moveReply    `json:",omitzero"`
+	ID        uint64
+	Error     *remoteError  `json:",omitzero"`
+	Result    Result        `json:",omitzero"`
+	Reports   []shardReport `json:",omitzero"`
+	Inventory inventory     `json:",omitzero"`
+	Closing   bool          `json:",omitzero"`
+	Move      *moveReply    `json:",omitzero"`
 	// Parts have only their IDs, creation times and moves.
 	Parts []shard.Info `json:",omitzero"`
 }
@@ -87,6 +89,9 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 	if broker == e.cfg.Broker {
 		return e.execute(ctx, c)
 	}
+	if !e.isConnected(broker) {
+		return reply{}, fmt.Errorf("%w: broker %s is not connected; see geomq status", ErrUnavailable, broker)
+	}
 	sent := *c
 	sent.ID = shard.NewID()
 	replies := make(chan reply, 1)
@@ -96,14 +101,20 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 	if !e.transport.send(broker, laneCalls, data) {
 		return reply{}, fmt.Errorf("%w: too many requests wait for broker %s", ErrUnavailable, broker)
 	}
-	select {
-	case r := <-replies:
-		if r.Error != nil {
-			return reply{}, r.Error
+	ticker := time.NewTicker(shard.TickInterval)
+	defer ticker.Stop()
+	for waiting := true; waiting; {
+		select {
+		case r := <-replies:
+			if r.Error != nil {
+				return reply{}, r.Error
+			}
+			return r, nil
+		case <-ticker.C:
+			waiting = e.tasks.ctx.Err() == nil && (e.isConnected(broker) || len(replies) > 0)
+		case <-ctx.Done():
+			waiting = false
 		}
-		return r, nil
-	case <-ctx.Done():
-	case <-e.tasks.ctx.Done():
 	}
 	if c.Op == opReport || c.Op == opRead || c.Op == opInspect {
 		return reply{}, fmt.Errorf("%w: broker %s does not respond; see geomq status", ErrUnavailable, broker)
@@ -140,15 +151,17 @@ func (e *Engine) receiveReply(data []byte) {
 func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 	switch c.Op {
 	case opReport:
-		result := reply{Closing: e.closing.Load()}
+		result := reply{Closing: e.closing.Load() || e.stalled.Load()}
 		for _, s := range e.supervisors() {
 			if c.Shard == "" || c.Shard == s.name {
 				result.Reports = append(result.Reports, s.report())
 			}
 		}
 		return result, nil
+	case opInventory:
+		return reply{Inventory: e.ownInventory()}, nil
 	case opBlock:
-		return reply{}, e.blockProducers(ctx, c.Parts, c.Subject)
+		return reply{}, e.blockProducers(ctx, c.Topics, c.Subject)
 	case opRuns:
 		if _, runs := e.moves.Load(c.Move.ID); !runs {
 			return reply{}, errMoveEnded
@@ -212,10 +225,16 @@ func (e *Engine) surveyAll(ctx context.Context, brokers []string) (reports []sha
 	return reports, nil
 }
 
-// locate finds the leader of a shard. It precedes every call, so that a call is rarely sent to a broker that is down, which would
+// locate finds the leader of a shard. It precedes every change, so that a change is rarely sent to a broker that is down, which would
 // leave its outcome unknown.
 func (e *Engine) locate(ctx context.Context, name string) (leader string, fence uint64, _ error) {
 	brokers := e.directory.Load().region
+	if broker, isSolo := brokerOfSolo(name); isSolo {
+		if !e.isConnected(broker) {
+			return "", 0, fmt.Errorf("%w: start %s", errBrokerDown, broker)
+		}
+		brokers = []string{broker}
+	}
 	own, _ := e.execute(ctx, &call{Op: opReport, Shard: name}) // it cannot fail
 	for _, r := range own.Reports {
 		if r.Fence != 0 {
@@ -227,6 +246,7 @@ func (e *Engine) locate(ctx context.Context, name string) (leader string, fence 
 	}
 	for broker, r := range e.survey(ctx, brokers, name) {
 		if len(r.Reports) > 0 && r.Reports[0].Fence != 0 {
+			e.located.Store(name, broker)
 			return broker, r.Reports[0].Fence, nil
 		}
 	}
@@ -235,6 +255,11 @@ func (e *Engine) locate(ctx context.Context, name string) (leader string, fence 
 
 // forward makes one attempt to have the leader of c.Shard execute c.
 func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
+	if c.Op == opRead {
+		if result, err := e.readAtKnownLeader(ctx, c); !errors.Is(err, ErrUnavailable) {
+			return result, err
+		}
+	}
 	leader, _, err := e.locate(ctx, c.Shard)
 	if err != nil {
 		return reply{}, err

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"log/slog"
-	"time"
 
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
@@ -19,6 +18,8 @@ type Config struct {
 	Broker string
 	// Region lists the brokers of the cluster, and is empty for a standalone broker. See Engine.SetRegion.
 	Region []string
+	// Removed, if set, reports whether a broker that Region omits was removed. Otherwise it has joined since, and its parts are not lost.
+	Removed func(broker string) bool
 	// FS is the engine's own directory. The caller must hold a lock on it, because a second Engine would destroy entries.
 	FS vfs.FS
 	// Copied is set if FS may be an older copy of itself. Set it at each start until Engine.Shards has reported no error.
@@ -26,6 +27,10 @@ type Config struct {
 
 	// System returns the settings for connecting to the embedded server's system account, preferably within the process.
 	System func() wire.Config
+	// HasInterest, if set, reports whether a subject of that account has a subscriber. Calls to a broker that is down then fail at once.
+	HasInterest func(subject string) bool
+	// Stalled, if set, reports whether writes to FS block. The broker then gives up its replicated shards' leaderships.
+	Stalled func() bool
 	// App gives access to the logs' account.
 	App       publish.Broker
 	Producers Producers
@@ -37,9 +42,7 @@ type Config struct {
 	CheckpointBytes int64
 	// MinFree is the free disk space, apart from the ballast, below which producers are refused. The default is 256 MiB.
 	MinFree int64
-	// RebalanceDelay is how long a broker follows a shard that it should lead before it asks for it. The default is 30 s.
-	RebalanceDelay time.Duration
-	Log            *slog.Logger
+	Log     *slog.Logger
 }
 
 // Producers is the broker's policy for publishes.
@@ -49,8 +52,8 @@ type Producers interface {
 	Part(info shard.Info) publish.Part
 	// Changed returns a channel that is closed when a result of Part may have changed.
 	Changed() <-chan struct{}
-	// Block makes this broker answer its clients' publishes to some parts with "no responders", until unblock is called.
-	Block(ids []geo.CommitLog) (unblock func(), err error)
+	// Block makes this broker answer its clients' publishes to some topics with "no responders", until unblock is called.
+	Block(topics geo.Topics) (unblock func(), err error)
 }
 
 func (c Config) validate() error {
@@ -66,7 +69,6 @@ func (c Config) withDefaults() Config {
 	c.CacheBytes = cmp.Or(c.CacheBytes, 64<<20)
 	c.CheckpointBytes = cmp.Or(c.CheckpointBytes, 32<<20)
 	c.MinFree = cmp.Or(c.MinFree, 256<<20)
-	c.RebalanceDelay = cmp.Or(c.RebalanceDelay, 30*time.Second)
 	c.Log = cmp.Or(c.Log, slog.New(slog.DiscardHandler))
 	return c
 }

@@ -27,6 +27,10 @@ const (
 
 func soloShard(broker string) string { return soloPrefix + broker }
 
+func brokerOfSolo(name string) (broker string, isSolo bool) {
+	return strings.CutPrefix(name, soloPrefix)
+}
+
 func newShardName(copies int) string { return fmt.Sprintf("r%d-%x", copies, shard.NewID()) }
 
 // copiesOf returns the Placement.Copies of a shard's parts, or 0 if the name is not a shard's.
@@ -159,6 +163,12 @@ func (e *Engine) changeDirectory(ctx context.Context, d *directory, keys []strin
 	}
 	if d.stage != stageComplete {
 		return fmt.Errorf("%w: the directory of the logs is being built, which needs every broker; see geomq status", ErrUnavailable)
+	}
+	for _, key := range keys {
+		broker, isSolo := brokerOfSolo(d.info.Metadata[key])
+		if isSolo && d.isLost(broker) && e.cfg.Removed != nil && !e.cfg.Removed(broker) {
+			return fmt.Errorf("%w: this broker has yet to learn that broker %s has joined", ErrUnavailable, broker)
+		}
 	}
 	return e.compareAndSet(ctx, d, keys, changes)
 }

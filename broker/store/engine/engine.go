@@ -29,6 +29,11 @@ type Engine struct {
 	pending sync.Map
 	// moves has the IDs of the moves of which this broker is the mover.
 	moves sync.Map
+	// located has the last leader that locate has found for each shard, and followerEnds the last inventory.Ends of each broker.
+	located, followerEnds sync.Map
+	// behind names the shard that catchUp waits for, or is nil.
+	behind  atomic.Pointer[string]
+	stalled atomic.Bool
 
 	// closing is set once the broker must take over no leadership and no producers.
 	closing  atomic.Bool
@@ -76,6 +81,13 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 	}
 	e.tasks.start(e.transport.listen)
 	e.tasks.start(e.ballast.run)
+	if len(cfg.Region) > 0 {
+		e.behind.Store(new(controlShard))
+		e.tasks.start(e.catchUp)
+	}
+	if len(cfg.Region) > 0 && cfg.Stalled != nil {
+		e.tasks.start(e.watchDisk)
+	}
 	return e, nil
 }
 

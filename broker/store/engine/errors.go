@@ -25,7 +25,9 @@ var (
 	// ErrInvalid means that an argument is invalid.
 	ErrInvalid = errors.New("invalid request")
 
-	errOutdated = fmt.Errorf("%w: this broker's copy of the directory is outdated", ErrUnavailable)
+	// errBrokerDown ends a read, because no election can help.
+	errBrokerDown = fmt.Errorf("%w: the broker with the only copy is not connected", ErrUnavailable)
+	errOutdated   = fmt.Errorf("%w: this broker's copy of the directory is outdated", ErrUnavailable)
 )
 
 // errorCodes numbers the errors in replies. Add new ones at the end.

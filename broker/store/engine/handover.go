@@ -22,16 +22,15 @@ const (
 	transferTimeout = 2 * time.Second
 	// maxSuccessorLag is the number of entries by which a chosen successor may be behind.
 	maxSuccessorLag = 16
-	// gateDelay lets the publishes that have just passed a broker's gate reach its route.
-	gateDelay = 10 * time.Millisecond
+	// gateDelay lets the publishes that have just passed a broker's gate reach its route. That takes microseconds, unless a
+	// connection's goroutine is preempted.
+	gateDelay = 50 * time.Millisecond
 	// echoPrefix begins a random subject in the logs' account, where clients may not use it. Its subscriber only replies.
 	echoPrefix   = "geomq.handover."
 	echoInterval = 2 * time.Millisecond
 	echoTimeout  = 100 * time.Millisecond
 
-	rebalanceInterval = 200 * time.Millisecond
-	// maxRebalanceFactor limits the growth of Config.RebalanceDelay.
-	maxRebalanceFactor = 32
+	relieveInterval = 200 * time.Millisecond
 )
 
 // handover is a request to the goroutine of a term.
@@ -40,8 +39,7 @@ type handover struct {
 	result    chan error
 }
 
-// Transfer makes a broker the leader of a replicated shard, once it has a member that has caught up. If another broker should lead
-// the shard, that one takes it back after Config.RebalanceDelay.
+// Transfer makes a broker the leader of a replicated shard, once it has a member that has caught up. Rebalance may undo that.
 func (e *Engine) Transfer(ctx context.Context, name, broker string) error {
 	err := fmt.Errorf("%w: name a replicated shard, and a broker of the region", ErrInvalid)
 	if (name == controlShard || copiesOf(name) > 1) && !e.directory.Load().isLost(broker) {
@@ -58,32 +56,14 @@ func (e *Engine) transfer(ctx context.Context, name, broker string) error {
 	return err
 }
 
-// rebalance asks for the leadership of a shard that this broker should lead. It waits for Config.RebalanceDelay, unless the leader
-// is being evacuated. The delay doubles with each handover, so that a broker which keeps losing the leadership rarely gets it back.
-func (r *replica) rebalance(ctx context.Context) {
+// relieve asks for the leadership of a shard that this broker should lead, if the leader is being evacuated.
+func (r *replica) relieve(ctx context.Context) {
 	e := r.engine
-	backoff := sys.Backoff{Min: e.cfg.RebalanceDelay, Max: maxRebalanceFactor * e.cfg.RebalanceDelay}
-	delay := backoff.Next()
-	var handedOverAt time.Time
-	followsSince := time.Now()
-	for sys.Tick(ctx, rebalanceInterval) && !e.closing.Load() {
+	for sys.Tick(ctx, relieveInterval) && !e.closing.Load() {
 		d := e.directory.Load()
 		leader := r.member.Status().Leader
-		if time.Since(handedOverAt) > 2*backoff.Max {
-			backoff.Reset()
-			delay = backoff.Next()
-		}
-		if leader == "" || leader == e.cfg.Broker || d.leaders[r.name] != e.cfg.Broker {
-			followsSince = time.Now()
-			continue
-		}
-		if slices.Contains(d.placements[r.name], leader) && time.Since(followsSince) < delay {
-			continue
-		}
-		if err := e.transfer(ctx, r.name, e.cfg.Broker); !errors.Is(err, ErrUnavailable) { // otherwise it has yet to catch up
-			handedOverAt = time.Now()
-			followsSince = handedOverAt
-			delay = backoff.Next()
+		if leader != "" && d.leaders[r.name] == e.cfg.Broker && !slices.Contains(d.placements[r.name], leader) {
+			_ = e.transfer(ctx, r.name, e.cfg.Broker) // it fails until this member has caught up
 		}
 	}
 }
@@ -111,11 +91,9 @@ func (t *term) handOver(ctx context.Context, s *publish.Server, parts map[geo.Co
 	case wanted != "" && successor == "":
 		return false, fmt.Errorf("%w: broker %s has no member of shard %s that has caught up", ErrUnavailable, wanted, r.name)
 	}
-	var open []geo.CommitLog
-	for id, served := range parts {
-		if served.hasTopics {
-			open = append(open, id)
-		}
+	var open geo.Topics
+	for _, served := range parts {
+		open = append(open, served.topics...)
 	}
 	if err := t.drain(ctx, open, peers, s.Drain); err != nil {
 		r.engine.cfg.Log.Warn("could not drain a shard before its handover, so some publishes may time out", "shard", r.name, "error", err)
@@ -165,11 +143,11 @@ func (t *term) findSuccessor(ctx context.Context, wanted string) (peers []string
 //  2. Each peer blocks its producers, and then sends a request there. That follows their last publishes over the same route.
 //  3. Call stop.
 //  4. Unsubscribe. The peers learn of that after the end of those subscriptions, so their producers keep getting "no responders".
-func (t *term) drain(ctx context.Context, parts []geo.CommitLog, peers []string, stop func(context.Context) error) error {
+func (t *term) drain(ctx context.Context, topics geo.Topics, peers []string, stop func(context.Context) error) error {
 	e := t.replica.engine
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	if len(parts) == 0 || len(peers) == 0 {
+	if len(topics) == 0 || len(peers) == 0 {
 		return stop(ctx)
 	}
 	conn, err := wire.Dial(ctx, e.cfg.App.Wire())
@@ -187,19 +165,19 @@ func (t *term) drain(ctx context.Context, parts []geo.CommitLog, peers []string,
 	errs := make([]error, len(peers))
 	var calls sync.WaitGroup
 	for i, peer := range peers {
-		calls.Go(func() { _, errs[i] = e.ask(blocking, peer, &call{Op: opBlock, Parts: parts, Subject: subject}) })
+		calls.Go(func() { _, errs[i] = e.ask(blocking, peer, &call{Op: opBlock, Topics: topics, Subject: subject}) })
 	}
 	calls.Wait()
 	return errors.Join(append(errs, stop(ctx))...)
 }
 
 // blockProducers is a peer's side of drain. It returns after step 2, and unblocks the producers in the background.
-func (e *Engine) blockProducers(ctx context.Context, parts []geo.CommitLog, subject string) error {
+func (e *Engine) blockProducers(ctx context.Context, topics geo.Topics, subject string) error {
 	conn, err := wire.Dial(ctx, e.cfg.App.Wire())
 	if err != nil {
 		return err
 	}
-	unblock, err := e.cfg.Producers.Block(parts)
+	unblock, err := e.cfg.Producers.Block(topics)
 	if err != nil {
 		return errors.Join(err, conn.Close())
 	}

@@ -13,7 +13,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -75,9 +74,6 @@ type broker struct {
 	disk    *vfstest.Disk
 	server  *server.Server
 	gate    *gate.Gate
-
-	mu      sync.Mutex
-	blocked map[geo.Topic]int
 }
 
 // newCluster returns a cluster in which no broker runs. A single name is a standalone broker.
@@ -121,12 +117,16 @@ func (c *cluster) start(names ...string) {
 		b := c.startServer(name)
 		cfg := Config{
 			Broker: name, Region: c.region, FS: b.disk, System: wireOf(b.server, access.System), Producers: b,
+			HasInterest:     b.server.SystemAccount().SubscriptionInterest,
 			App:             c.appOf(b.server),
-			CheckpointBytes: 128 << 10, MinFree: 256 << 10, RebalanceDelay: time.Hour,
+			CheckpointBytes: 128 << 10, MinFree: 256 << 10,
 			Log: slog.New(slog.NewTextHandler(c.t.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})).With("broker", name),
 		}
 		c.configure(&cfg)
 		b.Engine = must.Get(Open(c.ctx, cfg))(c.t)
+		for _, other := range c.running() {
+			must.WaitFor(c.t, testTimeout, "the subscriptions for calls", func() bool { return other.isConnected(name) && b.isConnected(other.name) })
+		}
 	}
 }
 
@@ -153,7 +153,7 @@ func (c *cluster) startServer(name string) *broker {
 	t.Helper()
 	b := c.brokers[name]
 	if b == nil {
-		b = &broker{name: name, port: must.Get(sys.ReserveAnyPort())(t), disk: vfstest.New(1), blocked: map[geo.Topic]int{}}
+		b = &broker{name: name, port: must.Get(sys.ReserveAnyPort())(t), disk: vfstest.New(1)}
 		t.Cleanup(func() { sys.ReleasePort(b.port) })
 		c.brokers[name] = b
 	}
@@ -177,7 +177,7 @@ func (c *cluster) startServer(name string) *broker {
 		must.WaitFor(t, testTimeout, "all routes", func() bool { return each.NumRoutes() == routesPerPeer*len(peers) })
 	}
 	b.server = s
-	b.gate = gate.New(gate.Config{Server: func() *server.Server { return s }})
+	b.gate = gate.New(gate.Config{Server: func() *server.Server { return s }, Closed: func() bool { return !s.Running() }})
 	return b
 }
 
@@ -223,23 +223,7 @@ func (b *broker) Part(info shard.Info) publish.Part {
 
 func (b *broker) Changed() <-chan struct{} { return nil }
 
-func (b *broker) Block(ids []geo.CommitLog) (func(), error) {
-	count := func(delta int) (err error) {
-		b.mu.Lock()
-		defer b.mu.Unlock()
-		for _, id := range ids {
-			topics := b.Part(shard.Info{ID: id}).Topics
-			b.blocked[topics[0]] += delta
-			if b.blocked[topics[0]] > 0 {
-				err = b.gate.Block(topics)
-			} else {
-				err = b.gate.Admit(topics)
-			}
-		}
-		return err
-	}
-	return func() { _ = count(-1) }, count(1)
-}
+func (b *broker) Block(topics geo.Topics) (func(), error) { return b.gate.Suspend(topics) }
 
 // create creates a part at the first running broker.
 func (c *cluster) create(id geo.CommitLog, p Placement) State {

@@ -123,12 +123,16 @@ func (t *term) move(ctx context.Context, c *call) (err error) {
 		return err
 	}
 	info, found := t.replica.Part(c.Request.Part)
-	if m.Step != stepClose || !found || info.Move.Closed || len(e.cfg.Producers.Part(info).Topics) == 0 {
+	if m.Step != stepClose || !found || info.Move.Closed {
+		return execute(ctx)
+	}
+	topics := e.cfg.Producers.Part(info).Topics
+	if len(topics) == 0 {
 		return execute(ctx)
 	}
 	peers, _ := t.findSuccessor(ctx, "")
 	err = errNoLeader(t.replica.name) // in case drain fails before the step
-	if failed := t.drain(ctx, []geo.CommitLog{info.ID}, peers, execute); failed != nil && err == nil {
+	if failed := t.drain(ctx, topics, peers, execute); failed != nil && err == nil {
 		e.cfg.Log.Warn("could not drain a log before its move, so some publishes may time out", "log", info.ID, "error", failed)
 	}
 	return err

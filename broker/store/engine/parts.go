@@ -75,7 +75,7 @@ func (e *Engine) Follows(id geo.CommitLog) bool {
 // Elected reports whether this broker takes itself for the leader of a part. Unlike Leads, that needs no quorum.
 func (e *Engine) Elected(id geo.CommitLog) bool {
 	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
-	return r != nil && r.Writer() != nil && r.has(id)
+	return r != nil && r.Writer() != nil && !r.isWithdrawn() && r.has(id)
 }
 
 // Replicated reports whether a part is known to be in a shard with consensus.

@@ -182,15 +182,18 @@ func TestOldDirectoryIsRebuiltFromTheShards(t *testing.T) {
 }
 
 func TestLeadersAreSpreadOverTheBrokers(t *testing.T) {
-	c := newCluster(t, "a", "b", "c")
-	c.configure = func(cfg *Config) { cfg.RebalanceDelay = rebalanceInterval }
-	c.start("a", "b", "c")
+	c := startCluster(t, "a", "b", "c")
 	var ids []geo.CommitLog
 	for i := range 6 {
 		ids = append(ids, partID(fmt.Sprint("LOG", i)))
 		c.create(ids[i], Placement{Copies: 3})
 	}
 	isSpread := func() error {
+		for _, b := range c.running() {
+			if _, err := b.Rebalance(c.ctx, anyBroker); err != nil {
+				return err
+			}
+		}
 		leaders := map[string]string{}
 		for _, id := range ids {
 			state := c.state(id)
@@ -206,3 +209,5 @@ func TestLeadersAreSpreadOverTheBrokers(t *testing.T) {
 	c.start("b")
 	must.Eventually(t, testTimeout, isSpread)
 }
+
+func anyBroker(string) bool { return true }

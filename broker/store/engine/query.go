@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
+	"geomq/broker/store/consensus"
 	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -48,6 +49,8 @@ type State struct {
 	// Leadership has begun at Since, and Now is the time of the State, both by the leader's clock.
 	Leadership
 	Since, Now time.Time
+	// Followers describes the other copies of the shard.
+	Followers []consensus.Follower `json:",omitzero"`
 }
 
 // Leadership identifies the time for which one broker leads a shard. A shard with one copy always has the same.
@@ -76,11 +79,11 @@ func (e *Engine) State(ctx context.Context, id geo.CommitLog) (State, error) {
 // what a new leader has committed.
 func (e *Engine) LedState(id geo.CommitLog) (State, bool) {
 	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
-	if r == nil || !r.leads(time.Now()) {
+	if r == nil {
 		return State{}, false
 	}
-	t := r.term.Load()
-	if t == nil || t.writer != r.Writer() {
+	t := r.currentTerm()
+	if t == nil {
 		return State{}, false
 	}
 	result, err := t.answer(&Query{Part: id})
@@ -103,7 +106,7 @@ func (t *term) read(ctx context.Context, q *Query) (reply, error) {
 func (t *term) confirm(ctx context.Context) error {
 	confirmed := make(chan error, 1)
 	t.replica.driver.Confirm(func(err error) { confirmed <- err })
-	if await(ctx, confirmed) != nil {
+	if await(ctx, confirmed) != nil || t.writer != t.replica.Writer() {
 		return errNoLeader(t.replica.name)
 	}
 	return nil
@@ -125,6 +128,9 @@ func (t *term) answer(q *Query) (result Result, _ error) {
 		info.Cursors = nil
 	}
 	result.State = State{Info: info, Extent: store.Extent(), Leadership: t.leadership, Since: t.since, Now: time.Now()}
+	if r.member != nil {
+		result.Followers = r.member.Followers()
+	}
 
 	if q.From > 0 {
 		var batch part.Batch

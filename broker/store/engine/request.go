@@ -36,7 +36,8 @@ type Request struct {
 	// IfLeader is the leadership under which the request must be executed.
 	IfLeader Leadership `json:",omitzero"`
 
-	// With a Config, Do also waits until the part receives the publishes that it should.
+	// With a Config, Do also waits until the part receives the publishes that it should, unless NoWait is set.
+	NoWait   bool              `json:",omitzero"`
 	Config   *shard.Config     `json:",omitzero"`
 	Metadata map[string]string `json:",omitzero"`
 	// Append and Restore have entries with ascending offsets.
@@ -69,12 +70,18 @@ func (e *Engine) request(ctx context.Context, c *call) (result reply, err error)
 	if err := r.validate(); err != nil {
 		return reply{}, err
 	}
+	ctx, stopRetrying := context.WithCancel(ctx)
+	defer stopRetrying()
 	err = e.retry(ctx, func() error {
 		d := e.directory.Load()
 		if name := e.shardOf(d, r.Part); name != "" {
 			c.Shard = name
 			var err error
-			if result, err = e.forward(ctx, c); !errors.Is(err, ErrNoPart) {
+			result, err = e.forward(ctx, c)
+			if c.Op == opRead && errors.Is(err, errBrokerDown) {
+				stopRetrying()
+			}
+			if !errors.Is(err, ErrNoPart) {
 				return err
 			}
 		}

@@ -35,6 +35,9 @@ type Status struct {
 	Applied uint64
 }
 
+// IsSingleCopy reports whether the shard is the one without consensus.
+func (s Status) IsSingleCopy() bool { return copiesOf(s.Shard) == 1 }
+
 // supervisor keeps a shard open.
 type supervisor struct {
 	engine *Engine
@@ -145,7 +148,7 @@ func (s *supervisor) runAndClose(ctx context.Context, r *replica) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { r.follow(following) })
 	if r.member != nil {
-		tasks.Go(func() { r.rebalance(following) })
+		tasks.Go(func() { r.relieve(following) })
 	}
 	err := r.driver.Run(ctx)
 	s.replica.Store(nil)
@@ -186,7 +189,7 @@ func (s *supervisor) report() shardReport {
 		report.Status.Status = r.member.Status()
 	}
 	report.Applied = r.Applied().Index
-	if t := r.term.Load(); t != nil && t.writer == r.Writer() && r.leads(time.Now()) {
+	if t := r.currentTerm(); t != nil {
 		report.Fence = t.fence.Load()
 	}
 	return report
@@ -240,10 +243,7 @@ func (r *replica) follow(ctx context.Context) {
 	var placed consensus.Placement
 	for ctx.Err() == nil {
 		shardChanged := r.Changed()
-		if r.name == controlShard {
-			info, _ := r.Part(directoryID)
-			e.updateDirectory(func(old *directory) *directory { return newDirectory(old.region, info) })
-		}
+		r.shareDirectory()
 		directoryChanged := e.changed.Receive()
 
 		w := r.Writer()
@@ -262,6 +262,17 @@ func (r *replica) follow(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// shareDirectory passes the control shard's directory to the engine.
+func (r *replica) shareDirectory() {
+	if r.name != controlShard {
+		return
+	}
+	r.engine.updateDirectory(func(old *directory) *directory {
+		info, _ := r.Part(directoryID)
+		return newDirectory(old.region, info)
+	})
 }
 
 // placement has no brokers unless the directory places the shard. A leader keeps its member, because it would otherwise step down

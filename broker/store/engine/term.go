@@ -62,11 +62,15 @@ func (t *term) run(ctx context.Context) {
 		tasks.Go(func() { t.replica.engine.superviseMoves(leading) })
 	}
 	for ctx.Err() == nil && !sys.IsClosed(t.writer.Done()) {
+		if t.replica.isWithdrawn() {
+			sys.Sleep(ctx, stallInterval)
+			continue
+		}
 		t.servePublishes(ctx)
 	}
 }
 
-// servePublishes runs a publish.Server until the term ends, or a handover has drained it.
+// servePublishes runs a publish.Server until the term ends, a handover has drained it, or the disk stalls.
 func (t *term) servePublishes(ctx context.Context) {
 	e := t.replica.engine
 	s := publish.NewServer(t.writer, e.cfg.App, e.cfg.Publish, e.cfg.Log.With("shard", t.replica.name))
@@ -85,6 +89,9 @@ func (t *term) servePublishes(ctx context.Context) {
 	for ctx.Err() == nil {
 		shardChanged := t.replica.Changed()
 		directoryChanged := e.changed.Receive()
+		if t.replica.isWithdrawn() {
+			return
+		}
 		reload := sys.IsClosed(configChanged)
 		if reload {
 			configChanged = e.cfg.Producers.Changed()
@@ -146,8 +153,8 @@ func (t *term) awaitUpdate(ctx context.Context) {
 
 // servedPart is what a publish.Server was last told about a part.
 type servedPart struct {
-	metadata  map[string]string
-	hasTopics bool
+	metadata map[string]string
+	topics   geo.Topics
 }
 
 // update passes the parts that were added, changed or removed to s, or all with reload. s also drops the subscriptions of closed parts, and
@@ -161,7 +168,7 @@ func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.Comm
 		if served, isKnown := known[info.ID]; reload || !isKnown || !maps.Equal(served.metadata, info.Metadata) {
 			p := e.cfg.Producers.Part(info)
 			p.ID = info.ID
-			known[info.ID] = servedPart{metadata: info.Metadata, hasTopics: len(p.Topics) > 0}
+			known[info.ID] = servedPart{metadata: info.Metadata, topics: p.Topics}
 			changed = append(changed, p)
 		}
 	}
@@ -181,7 +188,7 @@ func (t *term) write(ctx context.Context, c *call) (reply, error) {
 	if err := c.Request.validateChanges(); err != nil {
 		return reply{}, err
 	}
-	if cfg := c.Request.Config; c.Op == opChange && cfg != nil && cfg.Fenced {
+	if cfg := c.Request.Config; c.Op == opChange && cfg != nil && cfg.Fenced && !c.Request.NoWait {
 		t.awaitUpdate(ctx) // the publishes that are on their way from the server are still stored
 	}
 	w := t.writer
@@ -203,7 +210,7 @@ func (t *term) write(ctx context.Context, c *call) (reply, error) {
 		return reply{}, fmt.Errorf("%w: shard %s has not confirmed the commit: %v", ErrUnknown, t.replica.name, err)
 	case c.Op == opList:
 		return reply{Parts: t.listParts()}, refusal
-	case c.Op == opChange && c.Request.Config != nil && refusal == nil:
+	case c.Op == opChange && c.Request.Config != nil && !c.Request.NoWait && refusal == nil:
 		t.awaitUpdate(ctx)
 	}
 	return reply{}, refusal

@@ -68,7 +68,7 @@ func (t *transport) send(broker, lane string, data []byte) bool {
 	p := t.peers[broker]
 	if p == nil {
 		// The server slows down a connection that sends to a stalled route, so each peer has its own.
-		p = &peer{prefix: fmt.Sprintf("%s%x.%x.", subjectPrefix, broker, t.broker), lanes: map[string]*sendQueue{}}
+		p = &peer{prefix: t.prefixTo(broker), lanes: map[string]*sendQueue{}}
 		t.peers[broker] = p
 		t.tasks.start(func(ctx context.Context) {
 			t.stayConnected(ctx, sys.Task{Name: "send to a broker", Peer: broker}, p.serve)
@@ -76,6 +76,11 @@ func (t *transport) send(broker, lane string, data []byte) bool {
 	}
 	t.mu.Unlock()
 	return p.send(lane, data)
+}
+
+// prefixTo returns what precedes the lane in the subjects of this broker's messages to another one.
+func (t *transport) prefixTo(broker string) string {
+	return fmt.Sprintf("%s%x.%x.", subjectPrefix, broker, t.broker)
 }
 
 // stayConnected calls serve with a new connection whenever it has returned, until ctx is cancelled.

@@ -44,6 +44,9 @@ func (c *Collector) closed(counts func(serving.Queue) bool) iter.Seq[error] {
 			yield(err)
 			return
 		}
+		if err := c.Broker.Behind(); err != nil && !yield(err) {
+			return
+		}
 		elected := c.Role.HasStandbys() && c.Role.CheckLeader() == nil
 		for _, l := range c.Workers.StatusLogs() {
 			var err error

@@ -21,6 +21,13 @@ func (s Stored) Entries(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry
 
 // Write implements Log.
 func (s Stored) Write(ctx context.Context, entries []entry.Entry) error {
+	unclean, err := s.Doubt(ctx)
+	if err != nil {
+		return err
+	}
+	if unclean != "" { // other regions may have different records at these offsets
+		return fmt.Errorf("%w by %s: the control log must be recovered first", storage.ErrDoubt, unclean)
+	}
 	appender, err := s.Appender(ctx, storage.AppenderConfig{Last: entries[0].Offset - 1})
 	if err != nil {
 		return err

@@ -110,6 +110,11 @@ func (origin *Origin) WatchFence(ctx context.Context) {
 			task.Report(ctx, nil)
 			continue
 		}
+		if unclean, err := origin.checkClusterUnclean(ctx); err == nil && unclean {
+			origin.Logger.Warn("the control log may have lost its newest records: recovering it again")
+			origin.Close()
+			origin.awaitOpen(ctx, false)
+		}
 		held := origin.Stored()
 		writable, err := acceptsRecords(ctx, held)
 		if err == nil && !(kept && writable) {

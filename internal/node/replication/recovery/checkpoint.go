@@ -13,6 +13,7 @@ import (
 
 // ConfigureUncleanBroker tells a clustered broker what its data directory may be missing.
 func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *checkpoint.DataDir) {
+	cfg.Copied = dataDir.Marker.Copied()
 	cfg.Strange = slices.ContainsFunc(all, func(l configs.Log) bool { return l.Mode != configs.ModeSync })
 	if !cfg.SyncAlways {
 		cfg.Noted = func(id geo.CommitLog) (seen, ceiling geo.Offset) {
@@ -35,14 +36,22 @@ func OutdatedStreams(dataDir *checkpoint.DataDir, configured logs.Configured) []
 // checkClusterUnclean marks a replicated log as unclean if it may have lost entries that only other brokers had
 // acknowledged, and reports whether it did.
 func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
-	if origin.ID.Control() || origin.Pinned {
+	if origin.Pinned {
 		return false, nil
 	}
 	who, err := origin.Stored().Doubt(ctx)
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), who+" and others started after a power failure or a restore")
+	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), explainDoubt(who))
+}
+
+// explainDoubt explains a result of Doubt.
+func explainDoubt(who string) string {
+	if broker.UsesEngine {
+		return "most copies of " + who + " were lost or restored"
+	}
+	return who + " and others started after a power failure or a restore"
 }
 
 // MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it

@@ -261,6 +261,9 @@ func (origin *Origin) markClosed(ctx context.Context) error {
 
 // isClosed reports whether the stream shows that the log has not been recovered yet.
 func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
+	if unclean, err := held.Doubt(ctx); err != nil || unclean != "" { // its leader is about to fence it
+		return err == nil, err
+	}
 	if !origin.ID.Control() {
 		return held.Fenced(ctx)
 	}

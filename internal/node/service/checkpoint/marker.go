@@ -106,6 +106,8 @@ type record struct {
 	Remounted time.Time `json:"remounted,omitzero"`
 	// NeedsRejoin indicates that the directory may be missing state that the node had committed with its cluster.
 	NeedsRejoin bool `json:"strange,omitempty"`
+	// Copied indicates that NeedsRejoin is set because the directory is a copy.
+	Copied bool `json:"copied,omitempty"`
 }
 
 func decodeRecord(body []byte) (record, error) {
@@ -206,6 +208,7 @@ func (m *Marker) open() error {
 	}
 	if uncleanReason := m.previous.uncleanReason(); uncleanReason != "" {
 		m.now.NeedsRejoin = true
+		m.now.Copied = m.now.Copied || m.previous.Restored
 		m.now.UncleanReason, m.now.Settled = uncleanReason, map[string]bool{}
 		// A handover implies that the disk has lost nothing, which no longer holds.
 		maps.DeleteFunc(m.now.UncleanLogs, func(_, reason string) bool { return CauseOf(reason) == HandedOver })
@@ -347,12 +350,22 @@ func (m *Marker) NeedsRejoin() bool {
 	return m.now.NeedsRejoin
 }
 
+// Copied reports whether the directory has been found to be a copy, and MarkRejoined has not been called since.
+func (m *Marker) Copied() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.now.Copied
+}
+
 // MarkRejoined records that the node has learned the cluster's state, and the cluster what the node may be missing.
 func (m *Marker) MarkRejoined() error {
 	if !m.NeedsRejoin() {
 		return nil
 	}
-	return m.change(func(r *record) { r.NeedsRejoin = false })
+	return m.change(func(r *record) {
+		r.NeedsRejoin = false
+		r.Copied = false
+	})
 }
 
 // Remounted returns the time after which the region may have opened logs that this directory lacks, because it may be a snapshot.
