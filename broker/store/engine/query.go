@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
+	"geomq/broker/store/consensus"
 	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -45,14 +46,16 @@ type State struct {
 	// Info has no Edits.
 	shard.Info
 	Extent part.Extent
-	Shard  string
 	// Leadership has begun at Since, and Now is the time of the State, both by the leader's clock.
 	Leadership
 	Since, Now time.Time
+	// Followers describes the other copies of the shard.
+	Followers []consensus.Follower `json:",omitzero"`
 }
 
 // Leadership identifies the time for which one broker leads a shard. A shard with one copy always has the same.
 type Leadership struct {
+	Shard  string
 	Leader string
 	Term   uint64
 }
@@ -76,11 +79,11 @@ func (e *Engine) State(ctx context.Context, id geo.CommitLog) (State, error) {
 // what a new leader has committed.
 func (e *Engine) LedState(id geo.CommitLog) (State, bool) {
 	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
-	if r == nil || !r.leads(time.Now()) {
+	if r == nil {
 		return State{}, false
 	}
-	t := r.term.Load()
-	if t == nil || t.writer != r.Writer() {
+	t := r.currentTerm()
+	if t == nil {
 		return State{}, false
 	}
 	result, err := t.answer(&Query{Part: id})
@@ -89,16 +92,24 @@ func (e *Engine) LedState(id geo.CommitLog) (State, bool) {
 
 // read answers a query once a quorum has confirmed the leadership.
 func (t *term) read(ctx context.Context, q *Query) (reply, error) {
-	confirmed := make(chan error, 1)
-	t.replica.driver.Confirm(func(err error) { confirmed <- err })
-	if await(ctx, confirmed) != nil {
-		return reply{}, errNoLeader(t.replica.name)
+	if err := t.confirm(ctx); err != nil {
+		return reply{}, err
 	}
 	result, err := t.answer(q)
 	if errors.Is(err, part.ErrClosed) { // the next attempt finds out whether the part is gone
 		err = errNoLeader(t.replica.name)
 	}
 	return reply{Result: result}, err
+}
+
+// confirm returns once this broker has applied everything that was committed before the call.
+func (t *term) confirm(ctx context.Context) error {
+	confirmed := make(chan error, 1)
+	t.replica.driver.Confirm(func(err error) { confirmed <- err })
+	if await(ctx, confirmed) != nil || t.writer != t.replica.Writer() {
+		return errNoLeader(t.replica.name)
+	}
+	return nil
 }
 
 // answer runs a query on this broker's copy.
@@ -109,11 +120,17 @@ func (t *term) answer(q *Query) (result Result, _ error) {
 	if !found || err != nil {
 		return Result{}, ErrNoPart
 	}
+	if info.Move.Closed {
+		return Result{}, errMoving
+	}
 	info.Edits = nil
 	if !q.Cursors {
 		info.Cursors = nil
 	}
-	result.State = State{Info: info, Extent: store.Extent(), Shard: r.name, Leadership: t.leadership, Since: t.since, Now: time.Now()}
+	result.State = State{Info: info, Extent: store.Extent(), Leadership: t.leadership, Since: t.since, Now: time.Now()}
+	if r.member != nil {
+		result.Followers = r.member.Followers()
+	}
 
 	if q.From > 0 {
 		var batch part.Batch

@@ -35,6 +35,9 @@ type Status struct {
 	Applied uint64
 }
 
+// IsSingleCopy reports whether the shard is the one without consensus.
+func (s Status) IsSingleCopy() bool { return copiesOf(s.Shard) == 1 }
+
 // supervisor keeps a shard open.
 type supervisor struct {
 	engine *Engine
@@ -145,7 +148,7 @@ func (s *supervisor) runAndClose(ctx context.Context, r *replica) error {
 	var tasks sync.WaitGroup
 	tasks.Go(func() { r.follow(following) })
 	if r.member != nil {
-		tasks.Go(func() { r.rebalance(following) })
+		tasks.Go(func() { r.relieve(following) })
 	}
 	err := r.driver.Run(ctx)
 	s.replica.Store(nil)
@@ -186,7 +189,7 @@ func (s *supervisor) report() shardReport {
 		report.Status.Status = r.member.Status()
 	}
 	report.Applied = r.Applied().Index
-	if t := r.term.Load(); t != nil && t.writer == r.Writer() && r.leads(time.Now()) {
+	if t := r.currentTerm(); t != nil {
 		report.Fence = t.fence.Load()
 	}
 	return report
@@ -208,9 +211,10 @@ type replica struct {
 	term atomic.Pointer[term]
 }
 
+// has reports whether the shard has a part that no move has closed.
 func (r *replica) has(id geo.CommitLog) bool {
-	_, found := r.Part(id)
-	return found
+	info, found := r.Part(id)
+	return found && !info.Move.Closed
 }
 
 func (r *replica) leads(now time.Time) bool {
@@ -220,11 +224,11 @@ func (r *replica) leads(now time.Time) bool {
 	return r.Writer() != nil
 }
 
-// parts lists the shard's parts, without those that the directory has in another shard.
+// parts lists the shard's parts, without those that a move has closed, or that the directory has in another shard.
 func (r *replica) parts(d *directory) (infos []shard.Info) {
 	for _, info := range r.Parts() {
 		name := d.shardOf(info.ID)
-		if info.ID != directoryID && (name == "" || name == r.name) {
+		if info.ID != directoryID && !info.Move.Closed && (name == "" || name == r.name) {
 			infos = append(infos, info)
 		}
 	}
@@ -239,10 +243,7 @@ func (r *replica) follow(ctx context.Context) {
 	var placed consensus.Placement
 	for ctx.Err() == nil {
 		shardChanged := r.Changed()
-		if r.name == controlShard {
-			info, _ := r.Part(directoryID)
-			e.updateDirectory(func(old *directory) *directory { return newDirectory(old.region, info) })
-		}
+		r.shareDirectory()
 		directoryChanged := e.changed.Receive()
 
 		w := r.Writer()
@@ -261,6 +262,17 @@ func (r *replica) follow(ctx context.Context) {
 		case <-ctx.Done():
 		}
 	}
+}
+
+// shareDirectory passes the control shard's directory to the engine.
+func (r *replica) shareDirectory() {
+	if r.name != controlShard {
+		return
+	}
+	r.engine.updateDirectory(func(old *directory) *directory {
+		info, _ := r.Part(directoryID)
+		return newDirectory(old.region, info)
+	})
 }
 
 // placement has no brokers unless the directory places the shard. A leader keeps its member, because it would otherwise step down
