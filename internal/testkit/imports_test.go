@@ -28,7 +28,6 @@ var layers = []struct{ name, dirs, imports string }{
 	{"cmd", "cmd", "admin api client configs feature mirror node tool"},
 	{"testbase", "internal/testkit/must internal/testkit/natstest", ""},
 	{"test", "test internal/testkit", "api admin client configs testbase tool"},
-	{"enginebroker", "test/enginebroker", "broker configs mirror"},
 	{"deploy", "deploy", ""},
 }
 
@@ -61,8 +60,8 @@ var privateUsers = []string{
 
 // foreign lists the layers that may import each third-party library.
 var foreign = map[string][]string{
-	"github.com/nats-io/nats-server":   {"broker", "enginebroker", "testbase"},
-	"github.com/nats-io/nats.go":       {"broker", "client", "enginebroker", "node", "service", "feature", "test", "testbase", "tool"},
+	"github.com/nats-io/nats-server":   {"broker", "testbase"},
+	"github.com/nats-io/nats.go":       {"broker", "client", "node", "service", "feature", "test", "testbase", "tool"},
 	"github.com/hashicorp/memberlist":  {"geo"},
 	"github.com/minio/minio-go":        {"tool"},
 	"gopkg.in/ini":                     {"tool"},

@@ -35,7 +35,7 @@
 //     replica, and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five
 //     million messages.
-//   - engine compares test/enginebroker, which serves a log from the storage engine, with geomq and flush: sync. Each is
+//   - engine compares the build with the tag engine, whose logs are in the storage engine, with geomq and flush: sync. Each is
 //     one region with one queue, and -dir must be on a real disk. A client of the leader pipelines 200,000 messages without
 //     and with IDs, and publishes 40,000 from 64 goroutines and 2,000 from one. A durable consumer on the part reads them
 //     all. Only the engine compresses its log. -tls adds mutual TLS and a users file to both.

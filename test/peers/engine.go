@@ -7,7 +7,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,7 +49,7 @@ type syncedRegion struct {
 	ids atomic.Int64
 }
 
-// compareEngine compares test/enginebroker with geomq's flush: sync.
+// compareEngine compares the build with the tag engine with geomq's flush: sync.
 func compareEngine(brokers int) func(context.Context, *session) error {
 	return func(ctx context.Context, s *session) error {
 		engine, err := buildEngineBroker(ctx, s)
@@ -81,8 +80,8 @@ func compareEngine(brokers int) func(context.Context, *session) error {
 }
 
 func buildEngineBroker(ctx context.Context, s *session) (binary, error) {
-	program := filepath.Join(s.dir, "enginebroker")
-	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./test/enginebroker"))
+	program := filepath.Join(s.dir, "geomq-engine")
+	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-tags=engine", "-o", program, "./cmd/geomq"))
 	return binary{"The storage engine", subject, program}, err
 }
 
@@ -228,7 +227,7 @@ func publishSequentially(ctx context.Context, client *natsClient, bodies [][]byt
 	return latencies, nil
 }
 
-// verify checks that the part has gained exactly the published messages since an earlier info, and that the engine has sealed them.
+// verify checks that the part has gained exactly the published messages since an earlier info.
 // It reads them with a durable consumer, and records that in measured unless that is nil.
 func (r *syncedRegion) verify(ctx context.Context, measured *turn, client *natsClient, before *jetstream.StreamInfo, published [][]byte) error {
 	r.messages += len(published)
@@ -257,26 +256,13 @@ func (r *syncedRegion) verify(ctx context.Context, measured *turn, client *natsC
 	if err != nil {
 		return err
 	}
-	err = lab.Within(ctx, "store the consumer's position and the seals", func(ctx context.Context) error {
-		return errors.Join(checkPosition(ctx, consumer, 0), r.checkSeals(ctx, client))
-	})
+	err = lab.Within(ctx, "store the consumer's position", func(ctx context.Context) error { return checkPosition(ctx, consumer, 0) })
 	if err != nil {
 		return err
 	}
 	return client.DeleteConsumer(ctx, ordersPart, cfg.Durable)
 }
 
-func (r *syncedRegion) checkSeals(ctx context.Context, client *natsClient) error {
-	stream, err := client.Stream(ctx, ordersPart)
-	if err != nil || r.role != subject {
-		return err
-	}
-	info := stream.CachedInfo()
-	if sealed, full := info.Config.Metadata["sealed"], info.State.LastSeq/geo.BlockSize; sealed != strconv.FormatUint(full, 10) {
-		return fmt.Errorf("%s of %d blocks are sealed", sealed, full)
-	}
-	return nil
-}
 
 // killLeader kills the leader amid synchronous publishers, which are connected to another broker and retry under their message IDs.
 func (r *syncedRegion) killLeader(ctx context.Context, t turn) error {

@@ -1,0 +1,221 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/consume/cursors/statelog"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/server/wire"
+	"geomq/broker/store/engine"
+	"geomq/broker/store/publish"
+	"geomq/broker/store/shard"
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/internal/testkit/must"
+)
+
+var testLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+
+type noPolicy struct{ Producers }
+
+func (noPolicy) Policy(geo.CommitLog, bool) publish.Part { return publish.Part{} }
+
+// startAlone starts a standalone Store that has no server, and thus no producers.
+func startAlone(t *testing.T) *Store {
+	offline := func() wire.Config {
+		return wire.Config{Dial: func(context.Context) (net.Conn, error) { return nil, net.ErrClosed }}
+	}
+	s := New(Config{
+		Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), System: offline, Producers: noPolicy{}, Log: slog.New(slog.DiscardHandler),
+		App: publish.Broker{
+			Wire:      offline,
+			Token:     func(purpose string) string { return "token" },
+			SendQueue: func() (publish.SendQueue, error) { return nil, net.ErrClosed },
+		},
+	})
+	must.NoError(t, s.Start(t.Context()))
+	t.Cleanup(func() { must.NoError(t, s.Stop()) })
+	return s
+}
+
+// startWithReplica is like startAlone, and creates an empty replica of testLog.
+func startWithReplica(t *testing.T) *Store {
+	s := startAlone(t)
+	must.NoError(t, s.Create(t.Context(), testLog, streams.OfReplica(streams.ReplicaConfig{ID: testLog}, []byte("secret"))))
+	return s
+}
+
+// sized returns entries from offset 1 on, with bodies of these sizes. The entry at offset n was stored n minutes after start.
+func sized(start time.Time, sizes ...int) (entries []entry.Entry) {
+	for i, size := range sizes {
+		at := start.Add(time.Duration(i+1) * time.Minute).UnixNano()
+		entries = append(entries, entry.Entry{Offset: geo.Offset(i + 1), Time: at, Kept: at, Subject: []byte("a"), Body: make([]byte, size)})
+	}
+	return entries
+}
+
+func TestRetentionRemovesNoMoreThanItsLimitsRequire(t *testing.T) {
+	t.Parallel()
+	s := startWithReplica(t)
+	start := time.Now().Add(-time.Hour)
+	a := must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t)
+	must.NoError(t, a.Append(t.Context(), sized(start, 9000, 69, 69, 69, 69, 69, 69, 69))) // each counts 31 bytes more
+	must.NoError(t, s.Holes(testLog).DeleteEntries(t.Context(), []geo.Offset{4, 5}))
+	store := must.Get(s.Open(testLog))(t)
+	extent := store.Extent()
+	now := start.Add(10 * time.Minute)
+	for _, c := range []struct {
+		name   string
+		limits server.StreamConfig
+		want   geo.Offset
+	}{
+		{"no limit", server.StreamConfig{}, 1},
+		{"one large entry suffices", server.StreamConfig{MaxBytes: 500}, 2},
+		{"one byte too many", server.StreamConfig{MaxBytes: 499}, 3},
+		{"holes do not count", server.StreamConfig{MaxMsgs: 5}, 2},
+		{"a hole is not kept at the front", server.StreamConfig{MaxMsgs: 3}, 6},
+		{"age", server.StreamConfig{MaxAge: 8 * time.Minute}, 2},
+		{"the strictest limit", server.StreamConfig{MaxAge: 3 * time.Minute, MaxMsgs: 5}, 7},
+		{"everything", server.StreamConfig{MaxAge: time.Minute}, 9},
+	} {
+		if got := firstToKeep(store, &extent, &c.limits, now); got != c.want {
+			t.Errorf("%s: the log would begin at %d, want %d", c.name, got, c.want)
+		}
+	}
+}
+
+func TestTrimFailsIfTheLimitsWereRaisedMeanwhile(t *testing.T) {
+	t.Parallel()
+	s := startWithReplica(t)
+	a := must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t)
+	must.NoError(t, a.Append(t.Context(), sized(time.Now().Add(-time.Hour), 1, 1)))
+	setAge := func(age time.Duration) {
+		must.NoError(t, s.Change(t.Context(), testLog, func(info *server.StreamInfo) (server.StreamConfig, error) {
+			info.Config.MaxAge = age
+			return info.Config, nil
+		}))
+	}
+	setAge(2 * time.Hour)
+	trims := s.dueTrims(s.engine.Load(), time.Now().Add(2*time.Hour))
+	setAge(0)
+	if len(trims) != 1 || !isConflict(s.do(t.Context(), trims[0])) {
+		t.Errorf("the trims %+v were not refused", trims)
+	}
+}
+
+func TestSealsMatchAModel(t *testing.T) {
+	t.Parallel()
+	seed := rand.Uint64()
+	t.Log("seed", seed)
+	random := rand.New(rand.NewPCG(seed, 0))
+	seals := startWithReplica(t).Seals(testLog)
+	ctx := t.Context()
+	var model []geo.Seal
+	for step := range 400 {
+		next := geo.Block(0)
+		if len(model) > 0 {
+			next = model[len(model)-1].Block + 1
+		}
+		some := geo.Block(random.Uint64N(uint64(next) + 2))
+		switch random.IntN(12) {
+		case 0:
+			last := next.Range().First - 1 - geo.Offset(random.Uint64N(min(uint64(next), 6)*geo.BlockSize+1))
+			must.NoError(t, seals.DropSeals(ctx, last))
+			model = slices.DeleteFunc(model, func(s geo.Seal) bool { return s.Block.Range().Last > last })
+		case 1:
+			must.NoError(t, seals.TrimSeals(ctx, some.Range().First))
+			model = slices.DeleteFunc(model, func(s geo.Seal) bool { return s.Block < min(some, next-1) })
+		default:
+			seal := geo.Seal{Block: next + geo.Block(random.IntN(2)*random.IntN(40)), Digest: [16]byte{byte(step)}}
+			must.NoError(t, errors.Join(seals.PutSeal(ctx, seal), seals.PutSeal(ctx, seal)))
+			model = append(model, seal)
+			seal.Digest[1]++
+			if err := seals.PutSeal(ctx, seal); !errors.Is(err, storage.ErrSealed) {
+				t.Fatalf("step %d: another seal of block %d: %v", step, seal.Block, err)
+			}
+		}
+		last := some + geo.Block(random.IntN(60))
+		want := slices.DeleteFunc(slices.Clone(model), func(s geo.Seal) bool { return s.Block < some || s.Block > last })
+		if got := must.Get(seals.Seals(ctx, some, last))(t); fmt.Sprint(got) != fmt.Sprint(want) {
+			t.Fatalf("step %d: the blocks %d to %d have\n%v, want\n%v", step, some, last, got, want)
+		}
+	}
+}
+
+func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
+	t.Parallel()
+	s := startAlone(t)
+	const writers, keys = 4, 30
+	winners := make([][]string, writers)
+	var writing sync.WaitGroup
+	for w := range writers {
+		j := must.Get(s.OpenJournal(t.Context(), "TEST", 100))(t)
+		writing.Go(func() {
+			for key := range keys {
+				switch seq, err := j.Put(t.Context(), fmt.Sprint(key), fmt.Append(nil, w)); {
+				case err == nil:
+					winners[w] = append(winners[w], fmt.Sprintf("%d %d=%d", seq, key, w))
+				case !errors.Is(err, storage.ErrKeyExists):
+					t.Error(err)
+				}
+			}
+		})
+	}
+	writing.Wait()
+	var stored []string
+	j := must.Get(s.OpenJournal(t.Context(), "TEST", 100))(t)
+	must.NoError(t, j.Each(t.Context(), 1, func(r storage.Record) error {
+		stored = append(stored, fmt.Sprintf("%d %s=%s", r.Seq, r.Key, r.Data))
+		return nil
+	}))
+	want := slices.Concat(winners...)
+	slices.Sort(stored)
+	slices.Sort(want)
+	if len(stored) != keys || !slices.Equal(stored, want) {
+		t.Errorf("the journal has %q, and %q were acknowledged", stored, want)
+	}
+}
+
+func TestCursorsOfARemovedLogCannotReachItsSuccessor(t *testing.T) {
+	t.Parallel()
+	s := startWithReplica(t)
+	ctx := t.Context()
+	definition := must.Get(s.Info(ctx, testLog))(t).Config
+	old := s.StateLog(testLog)
+	must.Get(old.Last(ctx))(t)
+	must.Get(old.Append(ctx, 0, []byte("old")))(t)
+	must.NoError(t, errors.Join(s.Remove(ctx, testLog), s.Create(ctx, testLog, definition)))
+	if _, err := old.Append(ctx, 1, []byte("late")); !errors.Is(err, statelog.ErrFenced) {
+		t.Errorf("a late write: %v", err)
+	}
+	if last := must.Get(s.StateLog(testLog).Last(ctx))(t); last.Sequence != 0 {
+		t.Errorf("the new log has the record %+v", last)
+	}
+}
+
+func TestInterruptedCreationLeavesNoLog(t *testing.T) {
+	t.Parallel()
+	s := startAlone(t)
+	ctx := t.Context()
+	must.NoError(t, s.createPart(ctx, testLog, engine.Placement{Copies: 1}, shard.Config{Fenced: true}))
+	if _, err := s.Info(ctx, testLog); !jsapi.HasCode(err, jsapi.CodeStreamNotFound) || len(s.Parts()) > 0 {
+		t.Fatalf("a part without a definition is a log: %v, %v", s.Parts(), err)
+	}
+	must.NoError(t, s.Create(ctx, testLog, streams.OfReplica(streams.ReplicaConfig{ID: testLog, First: 500}, []byte("secret"))))
+	if extent := streams.Extent(must.Get(s.Info(ctx, testLog))(t)); extent.First != 500 || extent.Last != 499 {
+		t.Errorf("the log has %+v", extent)
+	}
+}
