@@ -231,7 +231,7 @@ func (m *Member) sendRaft(rm *raftpb.Message) {
 	switch rm.GetType() {
 	case raftpb.MsgApp:
 		m.held = slices.DeleteFunc(m.held, func(held *raftpb.Message) bool { return held.GetTo() == rm.GetTo() })
-		if len(rm.GetEntries()) == 0 && m.progress(rm.GetTo()).State == tracker.StateReplicate {
+		if !m.cfg.AnnounceCommits && len(rm.GetEntries()) == 0 && m.progress(rm.GetTo()).State == tracker.StateReplicate {
 			m.held = append(m.held, rm)
 			return
 		}

@@ -45,6 +45,8 @@ type Config struct {
 	Send func(broker string, data []byte)
 	// Copied is set if the directory may be an older copy of itself. The member then rejoins under a new ID.
 	Copied bool
+	// AnnounceCommits tells the followers of each commit at once instead of within a tick, at the cost of more messages.
+	AnnounceCommits bool
 	// TailBytes limits the applied entries that a leader keeps in memory for slow followers. The default is 64 MiB.
 	TailBytes int
 	// CopyBytes is the size of the responses to a catch-up or a repair. The default is 1 MiB.

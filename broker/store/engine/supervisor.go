@@ -129,7 +129,10 @@ func (s *supervisor) open() (*replica, error) {
 		r.driver = solo
 	} else {
 		send := func(broker string, data []byte) { e.transport.send(broker, s.name, data) }
-		member, err := consensus.Open(consensus.Config{Shard: options, Broker: e.cfg.Broker, Send: send, Copied: s.copied})
+		member, err := consensus.Open(consensus.Config{
+			Shard: options, Broker: e.cfg.Broker, Send: send, Copied: s.copied,
+			AnnounceCommits: s.name == controlShard, // every broker acts on its own copy of the directory and of the control logs
+		})
 		if err != nil {
 			return nil, err
 		}
