@@ -424,28 +424,37 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	}
 	l = atLeader(t, brokers, l)
 	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
-	var raft server.RaftNode
-	await(t, func() bool {
-		stream, err := private.StreamOf(follower.server(), datadir.AppAccount, id.Stream())
-		if err == nil {
-			raft, err = stream.Raft()
-		}
-		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
-	})
-	defer raft.ResumeApply()
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
-	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
-	await(t, func() bool { return !eligible(follower.Name()) })
-
 	at := must.Get(follower.Lookup(deadline(t), id))(t)
+	if !UsesEngine { // its followers learn of a commit only at the leader's next tick
+		defer pauseFollower(t, l, follower)()
+	}
+	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
+
 	r := must.Get(at.Read(deadline(t), 1, 1<<20))(t)
 	defer r.Close()
 	sameEntries(t, must.Get(r.NextStored(deadline(t)))(t), makeEntries(1, 3)) // I14
 	if entries := must.Get(r.NextStored(deadline(t)))(t); len(entries) > 0 {
 		t.Errorf("read %d entries after the last", len(entries))
 	}
-	raft.ResumeApply()
-	await(t, func() bool { return eligible(follower.Name()) })
+}
+
+// pauseFollower keeps a follower from applying entries. Meanwhile it must not be eligible as a leader.
+func pauseFollower(t *testing.T, l *CommitLog, follower *Broker) (resume func()) {
+	var raft server.RaftNode
+	await(t, func() bool {
+		stream, err := private.StreamOf(follower.server(), datadir.AppAccount, l.id.Stream())
+		if err == nil {
+			raft, err = stream.Raft()
+		}
+		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
+	})
+	t.Cleanup(raft.ResumeApply)
+	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
+	await(t, func() bool { return !eligible(follower.Name()) })
+	return func() {
+		raft.ResumeApply()
+		await(t, func() bool { return eligible(follower.Name()) })
+	}
 }
 
 // A broker without a copy reads from the leader, also entries that exceed max_payload together with the reply's framing.
@@ -509,6 +518,7 @@ func (noReasons) Suspect(geo.CommitLog, geo.Offset)                            {
 
 // A follower's copy has a hole that the others do not have.
 func readAtCorruptFollower(t *testing.T, brokers []*Broker) {
+	skipOnEngine(t, "holes that only one copy has")
 	id := geo.CommitLog{Log: "CORRUPT", Queue: geo.SoleQueue, Origin: "us-east"}
 	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {

@@ -20,6 +20,7 @@ import (
 // A block in the middle of one broker's copy is corrupt. JetStream continues with a hole and reports the copy as
 // current. Rebuilding it restores all entries.
 func TestRenewOwnCopyRepairsHole(t *testing.T) {
+	skipOnEngine(t, "copies that must be rebuilt to be repaired")
 	t.Parallel()
 	brokers := openCluster(t)
 	l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3})

@@ -23,6 +23,7 @@ var remoteOrders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "e
 
 // The Raft snapshots of all brokers have reached their disks, but the entries that they cover have not.
 func TestSlowClusterRecoversWhenAllCopiesEndBeforeTheirSnapshots(t *testing.T) {
+	skipOnEngine(t, "Raft logs that are not synced")
 	cfgs, older := writeTwoGenerations(t)
 	for i, cfg := range cfgs {
 		replaceDir(t, datadir.Stream(cfg.Data, remoteOrders.Stream()), datadir.Stream(older[i], remoteOrders.Stream()))
@@ -35,6 +36,7 @@ func TestSlowClusterRecoversWhenAllCopiesEndBeforeTheirSnapshots(t *testing.T) {
 
 // The leader's copy has entries that all Raft logs have lost. Its followers cannot apply the gap that it proposes next.
 func TestSlowClusterRecoversWhenLeaderIsAheadOfItsRaftLog(t *testing.T) {
+	skipOnEngine(t, "Raft logs that are not synced")
 	cfgs, older := writeTwoGenerations(t)
 	replaceDir(t, datadir.Stream(older[0], remoteOrders.Stream()), datadir.Stream(cfgs[0].Data, remoteOrders.Stream()))
 	for i, cfg := range cfgs {

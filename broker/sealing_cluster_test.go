@@ -143,6 +143,7 @@ func (c sealCluster) checkIsolation() {
 }
 
 func (c sealCluster) checkMove() {
+	skipOnEngine(c.T, "dedicated streams for seals")
 	l := c.open("MOVES")
 	c.createDedicated(l)
 	want := []geo.Seal{sealOf(3), sealOf(4), sealOf(900), sealOf(901)}
@@ -200,6 +201,7 @@ func (c sealCluster) checkBackup() {
 
 // The shared stream may have seals from an interrupted move, and a recovery may since have sealed a block differently.
 func (c sealCluster) checkStaleSharedSeals() {
+	skipOnEngine(c.T, "dedicated streams for seals")
 	ctx := deadline(c.T)
 	l := c.open("OLD", 0, 1)
 	c.createDedicated(l)
