@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
@@ -219,4 +221,23 @@ func TestInventoryDoesNotWaitForAStoppedBroker(t *testing.T) {
 		}
 		return nil
 	})
+}
+
+func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
+	c := newStoreCluster(t)
+	l := must.Get(c.brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, Replicas: 3}))(t)
+	all := makeEntries(1, 3000)
+	appendAll(t, l, storage.AppenderConfig{}, all)
+	await(t, func() bool { return must.Get(c.brokers[2].OwnCopies())(t)[orders].Extent.Last == 3000 })
+	c.restart(func(cfg *Config) {
+		files := must.Get(filepath.Glob(filepath.Join(logstore.Dir(cfg.Data), "r3-*", "parts", "1", "*")))(t)
+		if len(files) == 0 {
+			t.Fatal("the follower has no segment")
+		}
+		for _, file := range files {
+			flipMiddle(t, file)
+		}
+	}, 2)
+	at := must.Get(c.brokers[2].Lookup(deadline(t), orders))(t)
+	sameEntries(t, upTo(t, replayed(t, at, 1), 3000), all)
 }
