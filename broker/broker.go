@@ -469,7 +469,7 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 func (b *Broker) Archives() *snapshot.Archives {
 	return &snapshot.Archives{
 		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed,
-		Cursors: b.consumers.Export, Seals: b.seals,
+		Cursors: b.consumers.Export, Seals: b.seals, Store: b.store,
 	}
 }
 

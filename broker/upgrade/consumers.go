@@ -6,9 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -43,12 +41,8 @@ const (
 	settleDelay = 50 * time.Millisecond
 )
 
-// importPause is the end of the pause of step 1, and distinguishes it from one that a client has requested. Releases up to 0.5.0 gave
-// revokedPause to the consumers of a team that had lost its right to read.
-var (
-	importPause  = time.Date(2201, time.January, 1, 0, 0, 0, 0, time.UTC)
-	revokedPause = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
-)
+// importPause is the end of the pause of step 1.
+var importPause = cursors.ImportPause
 
 // ConsumerImport replaces the JetStream consumers on parts with cursors. It implements consumers.Imports.
 type ConsumerImport struct {
@@ -203,10 +197,7 @@ func (c *ConsumerImport) store(ctx context.Context, id geo.CommitLog, info *serv
 	if err != nil {
 		return err
 	}
-	if until := info.Config.PauseUntil; until.Equal(importPause) || until.Equal(revokedPause) {
-		info.Config.PauseUntil = nil
-	}
-	maps.DeleteFunc(info.Config.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, "_nats.") })
+	info.Config = new(cursors.ImportedConfig(*info.Config))
 	return c.manager.Cursors().Client(id).Import(ctx, info, state)
 }
 

@@ -200,7 +200,7 @@ func (m *Manager) Export(ctx context.Context, stream string) (all []server.Snaps
 		all, err = p.cursors.Export(ctx)
 		return err
 	})
-	if m.host.clustered {
+	if m.host.clustered && m.cfg.Store == nil {
 		all = slices.DeleteFunc(all, func(c server.SnapshotConsumerState) bool { return cursors.OfGroup(c.ConsumerConfig) })
 	}
 	return all, err

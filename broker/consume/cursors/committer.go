@@ -3,7 +3,6 @@ package cursors
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"sync"
 	"time"
 
@@ -87,7 +86,7 @@ func openCommitter(p *leader) (*committer, map[string]*machine.Cursor, error) {
 		return nil, nil, err
 	}
 	c := &committer{part: p, records: p.cfg.Host.StateLog(p.id), wake: sys.NewSignal(), next: new(batch)}
-	c.identity = binary.BigEndian.AppendUint64(nil, uint64(created.UnixNano()))
+	c.identity = identityOf(created)
 	if c.sender, err = p.cfg.Host.Sender(); err != nil {
 		return nil, nil, err
 	}
@@ -101,23 +100,12 @@ func openCommitter(p *leader) (*committer, map[string]*machine.Cursor, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	return c, c.decode(batches), nil
-}
-
-func (c *committer) decode(batches [][]byte) map[string]*machine.Cursor {
-	if len(batches) == 0 || !bytes.HasPrefix(batches[0], c.identity) {
-		return nil
+	stored, err := DecodeStored(created, batches)
+	if err != nil {
+		p.cfg.Log.Error("consumer groups continue at their last known positions, and clients must create their own consumers on this log again",
+			"log", p.name, "error", err)
 	}
-	batches[0] = batches[0][len(c.identity):]
-	cursors := map[string]*machine.Cursor{}
-	for _, data := range batches {
-		if err := machine.Apply(cursors, data); err != nil {
-			c.part.cfg.Log.Error("consumer groups continue at their last known positions, and clients must create their own consumers on this log again",
-				"log", c.part.name, "error", err)
-			return nil
-		}
-	}
-	return cursors
+	return c, stored, nil
 }
 
 // refresh follows changes of the stream's copies, and of the broker's Sender.

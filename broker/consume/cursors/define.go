@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"maps"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -190,30 +189,13 @@ func (s *source) beforeDamage(offset geo.Offset) geo.Offset {
 // As in JetStream after a restart, the deliver policy last_per_subject skips no further messages.
 func (p *leader) importCursor(info *server.ConsumerInfo, state group.Snapshot) (c *consumer, err error) {
 	if c = p.consumers[info.Name]; c != nil && c.cursor.Settings().Created.Equal(info.Created) {
-		pending := state.Pending.Offsets()
-		for _, offset := range c.cursor.Below(state.Last + 1) {
-			if _, open := slices.BinarySearch(pending, offset); !open {
-				c.cursor.Ack(offset)
-			}
-		}
+		addAcks(c.cursor, state)
 		return c, nil
 	}
-	settings := machine.Settings{Created: info.Created, MaxWaiting: info.Config.MaxWaiting}
-	if OfGroup(info.Config) {
-		marks := MarksOf(info.Config)
-		settings.Life = marks.Life
-		settings.Turn = marks.Turn
-		settings.Paused = true // until its worker has checked the assignment
-		if settings, err = withConfig(settings, ConfigOf(info.Config)); err != nil {
-			return nil, err
-		}
-	} else {
-		settings = withClient(settings, *info.Config)
+	cursor, err := cursorOf(info.Created, info.Config, state)
+	if err != nil {
+		return nil, err
 	}
-	cursor := machine.New(settings)
-	state.Pending = slices.DeleteFunc(state.Pending, func(p group.Pending) bool { return p.Offset > state.Last })
-	cursor.Restore(state)
-	cursor.TakeExhausted() // JetStream has sent their advisories
 	c = p.install(info.Name, cursor)
 	c.stored = true
 	c.truncate()

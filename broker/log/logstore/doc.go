@@ -12,6 +12,11 @@
 // clients and backups see it in that form. It is stored in the part's metadata, so it changes in one order with the entries.
 // A part without a definition is not a log yet: its creation is in progress, or was interrupted.
 //
+// # Streams
+//
+// Backups, and the data directories of earlier releases, have each part as a JetStream stream. [Store.Import] stores such a
+// stream, and [Store.Describe] and [Store.Export] present a part as one.
+//
 // # Retention
 //
 // The leader of a part enforces its limits in the background. A log never begins with a hole: the offsets before its first entry, or

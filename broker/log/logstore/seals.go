@@ -28,6 +28,9 @@ func (s *Store) Seals(log geo.CommitLog) Seals { return Seals{store: s, log: log
 
 func sealsOf(log geo.CommitLog) geo.CommitLog { return engine.Auxiliary(storage.SealStream(log)) }
 
+// sealSubject is the subject of all seals.
+const sealSubject = "seal"
+
 // storedSeal is a seal with its offset in the part.
 type storedSeal struct {
 	geo.Seal
@@ -140,7 +143,7 @@ func (s Seals) tryPut(ctx context.Context, seal geo.Seal) error {
 	body := storage.EncodeSeal(seal)
 	if newest == nil || newest.Block < seal.Block {
 		now := time.Now().UnixNano()
-		e := entry.Entry{Offset: extent.Last + 1, Time: now, Kept: now, Subject: []byte("seal"), Body: body}
+		e := entry.Entry{Offset: extent.Last + 1, Time: now, Kept: now, Subject: []byte(sealSubject), Body: body}
 		return s.store.do(ctx, engine.Request{Part: s.id, IfNext: e.Offset, Append: []entry.Entry{e}})
 	}
 	existing, err := s.between(ctx, seal.Block, seal.Block)

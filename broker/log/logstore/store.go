@@ -41,6 +41,7 @@ type Config struct {
 	HasInterest func(subject string) bool
 	Stalled     func() bool
 	Copied      bool
+	Offline     bool
 	System      func() wire.Config
 	App         publish.Broker
 	Publish     publish.Config
@@ -89,7 +90,7 @@ func (s *Store) Start(ctx context.Context) error {
 		return err
 	}
 	cfg := engine.Config{
-		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
+		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, Offline: s.cfg.Offline, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
 	}
 	if s.clustered() {

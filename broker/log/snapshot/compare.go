@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/cursors"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -118,6 +119,10 @@ func CompareSettings(want, got saved.Stream) (expected, unexpected []string, err
 			unexpected = append(unexpected, fmt.Sprintf("consumer %s is at sequence %d instead of %d", nameOf(c), is.Delivered.Stream, floor))
 		}
 		c.MemoryStorage = false
+		if want.Role != "" { // it is a cursor, or becomes one
+			c.ConsumerConfig = new(cursors.ImportedConfig(*c.ConsumerConfig))
+			is.ConsumerConfig = new(cursors.ImportedConfig(*is.ConsumerConfig))
+		}
 		before, _ := json.Marshal(c.ConsumerConfig) // both were JSON
 		after, _ := json.Marshal(is.ConsumerConfig)
 		changed, _ := changedFields(before, after)

@@ -1,14 +1,13 @@
 package snapshot
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
 	"fmt"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
@@ -20,15 +19,14 @@ import (
 type Form struct {
 	Extent geo.Extent
 	// Gaps are the offsets that this copy is recorded to have skipped.
-	Gaps geo.Ranges
-	log  storage.ReadSource
+	Gaps   geo.Ranges
+	stored logstore.Form
 }
 
-// FormOf returns the Form of a saved log.
+// FormOf returns the Form of a saved log or view.
 func FormOf(s saved.Stream) (*Form, error) {
 	var cfg server.StreamConfig
-	log, is := s.Log()
-	if !is {
+	if s.Role != saved.Origin && s.Role != saved.Replica {
 		return nil, fmt.Errorf("%s is not a log", s.String())
 	}
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
@@ -42,25 +40,16 @@ func FormOf(s saved.Stream) (*Form, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Form{
-		Extent: geo.Extent{First: s.First, Last: s.Last, Entries: s.Messages, Bytes: s.Bytes, Epochs: epochs},
-		Gaps:   gaps,
-		log: storage.ReadSource{
-			ID: log, Replica: s.Role == saved.Replica,
-			End:     func(context.Context) (geo.Offset, error) { return s.Last, nil },
-			Escaped: func(context.Context) (geo.Ranges, error) { return streams.Escaped(&cfg) },
-		},
-	}, nil
+	stored, err := logstore.FormOf(&cfg)
+	if err != nil {
+		return nil, err
+	}
+	extent := geo.Extent{First: s.First, Last: s.Last, Entries: s.Messages, Bytes: s.Bytes, Epochs: epochs}
+	return &Form{Extent: extent, Gaps: gaps, stored: stored}, nil
 }
 
 // Entry returns the canonical entry of m. The bool is false for a filler.
-func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) {
-	if bytes.HasPrefix(m.Subject, []byte(storage.FillerPrefix)) {
-		return e, false, nil
-	}
-	e, err = f.log.Canonical(m)
-	return e, true, err
-}
+func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) { return f.stored.Decode(m) }
 
 // SealsOf returns the name of the stream that stores a log's seals.
 func SealsOf(log geo.CommitLog) string { return storage.SealStream(log) }

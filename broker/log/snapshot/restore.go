@@ -45,6 +45,9 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 	if err != nil {
 		return err
 	}
+	if a.isPart(s.Team, s.Name) {
+		return a.restorePart(ctx, s, cfg, messages)
+	}
 	// JetStream keeps messages and consumers that exceed a lowered limit, but does not restore them.
 	lenient := cfg
 	lenient.MaxMsgSize = jsapi.Unlimited
@@ -219,17 +222,25 @@ func put(out *archive.Writer, h archive.Header, header, body []byte) error {
 	return err
 }
 
-// putConsumer writes a consumer, clamping its state to last because it may have advanced during the backup.
-func putConsumer(out *archive.Writer, text []byte, last geo.Offset) error {
+// restoredConsumer decodes a consumer, clamping its state to last because it may have advanced during the backup.
+func restoredConsumer(text []byte, last geo.Offset) (server.SnapshotConsumerState, error) {
 	c, err := consumerOf(text)
 	if err != nil {
-		return err
+		return c, err
 	}
 	c.Delivered.Stream, c.AckFloor.Stream = min(c.Delivered.Stream, uint64(last)), min(c.AckFloor.Stream, uint64(last))
 	maps.DeleteFunc(c.Pending, func(number uint64, _ *server.Pending) bool { return number > uint64(last) })
 	maps.DeleteFunc(c.Redelivered, func(number, _ uint64) bool { return number > uint64(last) })
 	c.ConsumerConfig.Replicas = 0 // inherit from the stream
 	c.MemoryStorage = false
+	return c, nil
+}
+
+func putConsumer(out *archive.Writer, text []byte, last geo.Offset) error {
+	c, err := restoredConsumer(text, last)
+	if err != nil {
+		return err
+	}
 	if text, err = json.Marshal(c); err != nil {
 		return err
 	}

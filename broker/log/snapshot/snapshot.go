@@ -11,6 +11,10 @@
 // the deployment's secret, so they are omitted and derived again on restore. An origin is restored fenced, so that
 // recovery runs before producers write to it.
 //
+// The storage engine's logs, seals and journals appear as the streams in which earlier releases stored them, and cursors as
+// JetStream consumers. Damage in a log or view appears as a gap without a recorded reason, which a check of the backup reports.
+// Elsewhere a gap needs no reason, so damage makes the export fail.
+//
 // # Concurrency and failure
 //
 // Streams may be written during an export; messages after the requested range are omitted. For a clustered stream, the
@@ -31,6 +35,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access/tenants"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -64,6 +69,8 @@ type Archives struct {
 	Cursors func(ctx context.Context, stream string) ([]server.SnapshotConsumerState, error)
 	// Compressed, if not nil, reports whether a log or view is restored to compressed files.
 	Compressed func(geo.CommitLog) bool
+	// Store, if not nil, has geomq's own streams.
+	Store *logstore.Store
 }
 
 func account(team string) string {
@@ -102,10 +109,13 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 		}
 		names = slices.DeleteFunc(names, func(name string) bool { return name == jsapi.CursorsStream })
 		names = withSealsByLog(names)
+		if team == "" && a.Store != nil {
+			names = append(names, a.Store.Exports()...)
+		}
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
 			s, err := a.summary(ctx, team, name)
-			if errors.Is(err, ErrNoStream) {
+			if errors.Is(err, ErrNoStream) && a.Store == nil {
 				s, err = describeSharedSeals(ctx, a, team, name)
 			}
 			if errors.Is(err, ErrNoStream) || errors.Is(err, errBucketMirror) {
@@ -123,6 +133,9 @@ func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) 
 var errBucketMirror = errors.New("the stream only mirrors a log")
 
 func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stream, err error) {
+	if a.isPart(team, name) {
+		return a.summarizePart(ctx, name)
+	}
 	_, local, err := a.store(team, name)
 	if err != nil {
 		return s, err
@@ -153,6 +166,9 @@ func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stre
 
 // Stream returns the full current description of a stream.
 func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream, error) {
+	if a.isPart(team, name) {
+		return a.describePart(ctx, name)
+	}
 	s, err := a.describe(ctx, team, name)
 	if errors.Is(err, ErrNoStream) {
 		return describeSharedSeals(ctx, a, team, name)
@@ -202,6 +218,9 @@ func (a *Archives) awaitOffset(ctx context.Context, team, name string, through g
 
 // Messages calls each for the stream's messages in r. A message is valid only during the call.
 func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range, each func(*entry.Entry) error) error {
+	if a.isPart(team, name) {
+		return noPart(name, a.Store.Export(ctx, name, r, each))
+	}
 	store, err := a.awaitOffset(ctx, team, name, r.Last)
 	if errors.Is(err, ErrNoStream) {
 		seals, err := findSharedSeals(ctx, a, team, name)
@@ -229,6 +248,10 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 	if err != nil {
 		return nil, fmt.Errorf("read the consumers of %s: %w", name, err)
 	}
+	return encodeConsumers(found)
+}
+
+func encodeConsumers(found []server.SnapshotConsumerState) (all []json.RawMessage, _ error) {
 	for _, c := range found {
 		if c.Durable == "" && c.InactiveThreshold > 0 {
 			continue

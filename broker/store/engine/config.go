@@ -35,6 +35,8 @@ type Config struct {
 	App       publish.Broker
 	Producers Producers
 	Publish   publish.Config
+	// Offline is set for an Engine that receives no publishes. It does not use App, and hands over no leadership.
+	Offline bool
 
 	// CacheBytes limits the cache that all parts share. The default is 64 MiB.
 	CacheBytes int64

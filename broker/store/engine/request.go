@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"geomq/broker/store/shard"
@@ -40,13 +41,16 @@ type Request struct {
 	NoWait   bool              `json:",omitzero"`
 	Config   *shard.Config     `json:",omitzero"`
 	Metadata map[string]string `json:",omitzero"`
+	Created  time.Time         `json:",omitzero"`
 	// Append and Restore have entries with ascending offsets.
 	Append  []entry.Entry `json:",omitzero"`
 	Restore []entry.Entry `json:",omitzero"`
-	// Skip is the last offset to skip, and Epoch the first one of a new epoch.
-	Skip   geo.Offset `json:",omitzero"`
-	Epoch  geo.Offset `json:",omitzero"`
-	Delete geo.Ranges `json:",omitzero"`
+	// Skip is the last offset to skip, Lose the last one to add as damage, and Epoch the first one of a new epoch.
+	Skip    geo.Offset `json:",omitzero"`
+	Lose    geo.Offset `json:",omitzero"`
+	Epoch   geo.Offset `json:",omitzero"`
+	Unclean bool       `json:",omitzero"`
+	Delete  geo.Ranges `json:",omitzero"`
 	// Trim is the first offset to keep.
 	Trim geo.Offset `json:",omitzero"`
 	// Cursors is added to shard.Info.Cursors. With IsSnapshot, it replaces them.
@@ -131,7 +135,7 @@ func (r *Request) validateChanges() error {
 		return fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrInvalid, size, maxRequestBytes)
 	case len(r.Append) > 0 && (r.IfNext == 0 || r.Append[0].Offset < r.IfNext):
 		return fmt.Errorf("%w: an append needs an expected offset, at or before its first entry", ErrInvalid)
-	case max(r.Skip, r.Epoch) > maxOffset, slices.ContainsFunc(r.Delete, isInvalid):
+	case max(r.Skip, r.Lose, r.Epoch) > maxOffset, slices.ContainsFunc(r.Delete, isInvalid):
 		return fmt.Errorf("%w: an offset is out of range", ErrInvalid)
 	case r.Config != nil && (r.Config.History < 0 || r.Config.DedupeWindow < 0):
 		return fmt.Errorf("%w: the history or the duplicate window is negative", ErrInvalid)
@@ -169,6 +173,9 @@ func (r *Request) apply(t *shard.Tail) {
 	if len(r.Metadata) > 0 {
 		_ = t.SetMetadata(r.Metadata) // it is UTF-8
 	}
+	if !r.Created.IsZero() {
+		t.SetCreated(r.Created)
+	}
 	for i := range r.Append {
 		t.Append(&r.Append[i])
 	}
@@ -176,8 +183,12 @@ func (r *Request) apply(t *shard.Tail) {
 		t.Restore(r.Restore)
 	}
 	t.Skip(r.Skip)
+	t.Lose(r.Lose)
 	if r.Epoch > 0 {
 		t.BeginEpoch(r.Epoch)
+	}
+	if r.Unclean {
+		t.MarkUnclean()
 	}
 	t.Delete(r.Delete)
 	if r.Trim > 0 {

@@ -66,7 +66,23 @@ func (t *term) run(ctx context.Context) {
 			sys.Sleep(ctx, stallInterval)
 			continue
 		}
-		t.servePublishes(ctx)
+		if t.replica.engine.cfg.Offline {
+			t.answerOffline(ctx)
+		} else {
+			t.servePublishes(ctx)
+		}
+	}
+}
+
+// answerOffline answers one request that is meant for the publish.Server, unless the term ends first.
+func (t *term) answerOffline(ctx context.Context) {
+	select {
+	case updated := <-t.updates:
+		close(updated)
+	case h := <-t.handovers:
+		h.result <- fmt.Errorf("%w: broker %s is converting its data", ErrUnavailable, t.replica.engine.cfg.Broker)
+	case <-t.writer.Done():
+	case <-ctx.Done():
 	}
 }
 

@@ -80,10 +80,10 @@ func (s *Shard) applyBatch(index uint64, batch []byte) error {
 
 // applyRecord applies a record. A part's logs may already have its effect, and those of later records.
 func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte) error {
-	switch k {
-	case kindCreate:
+	switch {
+	case k == kindCreate:
 		return s.applyCreate(number, payload)
-	case kindUnclean:
+	case k == kindUnclean && number == 0:
 		s.markUnclean()
 		return nil
 	}
@@ -175,6 +175,12 @@ func (s *Shard) applyDefinition(p *partCopy, k kind, payload []byte) error {
 		s.remove(p)
 	case kindBeginEpoch:
 		p.Unclean = false
+	case kindUnclean:
+		p.Unclean = true
+	case kindSetCreated:
+		if err := json.Unmarshal(payload, &p.Created); err != nil {
+			return fmt.Errorf("%w: %w", errBatch, err)
+		}
 	case kindConfigure:
 		var cfg Config
 		if err := json.Unmarshal(payload, &cfg); err != nil {

@@ -49,10 +49,11 @@ const (
 	kindCursorSnapshot                 // opaque bytes, which replace the earlier ones
 	kindCursorChanges                  // opaque bytes
 	kindForgetIDs                      // the last offset whose message ID is forgotten
-	kindUnclean                        // nothing; it applies to all parts
+	kindUnclean                        // nothing; with the part number 0 it applies to all parts
 	kindSetMove                        // a moveState, as JSON
 	kindImport                         // the part's last offset, and an export of a commitlog.Log
 	kindImportIDs                      // a run of the entries that stand for message IDs
+	kindSetCreated                     // a time, as JSON
 )
 
 // encoder builds the records of a batch.

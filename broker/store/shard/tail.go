@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"geomq/geo"
@@ -188,6 +189,26 @@ func (t *Tail) Skip(last geo.Offset) {
 		t.writer.add(kindSkip, t.info.Number, appendOffsets(nil, t.last, last))
 		t.last = last
 	}
+}
+
+// Lose is like Skip, but makes the offsets damage. It is for a part whose entries come from a damaged source.
+func (t *Tail) Lose(last geo.Offset) {
+	if last = min(last, MaxOffset); last > t.last {
+		t.writer.add(kindSkip, t.info.Number, appendOffsets(nil, last, last)) // a log that ends before the first offset has lost the rest
+		t.last = last
+	}
+}
+
+// MarkUnclean sets Info.Unclean.
+func (t *Tail) MarkUnclean() {
+	t.writer.add(kindUnclean, t.info.Number, nil)
+	t.info.Unclean = true
+}
+
+// SetCreated replaces Info.Created.
+func (t *Tail) SetCreated(created time.Time) {
+	t.writer.addJSON(kindSetCreated, t.info.Number, created)
+	t.info.Created = created
 }
 
 // BeginEpoch skips the offsets before first, and ends the part's being unclean. The caller must know that no offset from first on

@@ -27,14 +27,33 @@ func (d Difference) String() string { return d.Stream + ": " + d.Text }
 
 // checksum covers a sequence of messages.
 type checksum struct {
+	// form is set for a log. One entry has several stored forms, and a restore need not keep the one in the backup.
+	form   *snapshot.Form
 	hasher entry.Hasher
 	sum    entry.Digest
-	count  uint64
+	count  uint64 // without the messages that cannot be decoded
+}
+
+// digest returns zero for a message that is not an entry of its log. The error means that it is not a filler either.
+func (c *checksum) digest(m *entry.Entry) (entry.Digest, error) {
+	if c.form == nil {
+		return c.hasher.Entry(m), nil
+	}
+	e, is, err := c.form.Entry(m)
+	if !is || err != nil {
+		return entry.Digest{}, err
+	}
+	return c.hasher.Entry(&e), nil
 }
 
 func (c *checksum) add(m *entry.Entry) {
-	c.sum = entry.Combine([]entry.Digest{c.sum, c.hasher.Entry(m)})
-	c.count++
+	digest, err := c.digest(m)
+	if err == nil {
+		c.count++
+	}
+	if digest != (entry.Digest{}) {
+		c.sum = entry.Combine([]entry.Digest{c.sum, digest})
+	}
 }
 
 // compare reads every broker's copy of a stream and compares it with the backup.
@@ -80,7 +99,11 @@ func (c Config) compare(ctx context.Context, brokers []*broker.Broker, s *stream
 
 // compareMessages reads the backup again only if the checksums differ.
 func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives, s *stream) (expected, unexpected []string, err error) {
-	var got checksum
+	got := checksum{form: s.written.form}
+	digest := func(m *entry.Entry) entry.Digest {
+		digest, _ := got.digest(m) // restoreAll reports the messages that cannot be decoded
+		return digest
+	}
 	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), func(m *entry.Entry) error {
 		got.add(m)
 		return nil
@@ -101,7 +124,10 @@ func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives
 	// skipTo accounts for the messages of the backup before an offset, which the restored stream lacks.
 	skipTo := func(o geo.Offset) error {
 		for ; more && failed == nil && want.Offset < o; want, failed, more = next() {
-			switch _, isLog := s.Log(); {
+			switch id, isLog := s.Log(); {
+			case digest(want) == entry.Digest{}:
+			case isLog && id.Compacted():
+				note("superseded by newer entries with their keys", want.Offset)
 			case isLog:
 				note(missing, want.Offset)
 			case s.settings.MaxAge() > 0 && time.Since(want.When()) >= s.settings.MaxAge():
@@ -120,7 +146,7 @@ func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives
 			note(added, m.Offset)
 			return nil
 		}
-		if got.hasher.Entry(want) != got.hasher.Entry(m) {
+		if digest(want) != digest(m) {
 			note(altered, m.Offset)
 		}
 		want, failed, more = next()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/configs"
 	"geomq/geo"
@@ -39,6 +40,9 @@ var (
 
 // stagingDir is the subdirectory of the data directory that holds an incomplete restore.
 const stagingDir = "restoring"
+
+// jetStreamDir is the subdirectory of the data directory that belongs to JetStream.
+const jetStreamDir = "jetstream"
 
 // Config configures a restore.
 type Config struct {
@@ -157,17 +161,29 @@ func lockEmpty(data string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	for _, sign := range []string{"jetstream", "running"} {
-		if _, err := os.Lstat(filepath.Join(data, sign)); !errors.Is(err, fs.ErrNotExist) {
-			lock.Close()
-			return nil, fmt.Errorf("%s: %w: restore into an empty directory", data, errors.Join(ErrNotEmpty, err))
-		}
-	}
-	if err := os.RemoveAll(filepath.Join(data, stagingDir)); err != nil { // left by an interrupted restore
+	if err := checkEmpty(data); err != nil {
 		lock.Close()
 		return nil, err
 	}
 	return lock, nil
+}
+
+// checkEmpty fails if a node has run in a data directory. Otherwise it removes the files of an interrupted restore.
+func checkEmpty(data string) error {
+	staging := filepath.Join(data, stagingDir)
+	signs := []string{filepath.Join(data, jetStreamDir), filepath.Join(data, "running")}
+	if _, err := os.Lstat(filepath.Join(staging, jetStreamDir)); err != nil { // otherwise commit may have moved it there
+		signs = append(signs, logstore.Dir(data))
+	}
+	for _, sign := range signs {
+		if _, err := os.Lstat(sign); !errors.Is(err, fs.ErrNotExist) {
+			return fmt.Errorf("%s: %w: restore into an empty directory", data, errors.Join(ErrNotEmpty, err))
+		}
+	}
+	if err := os.RemoveAll(logstore.Dir(data)); err != nil {
+		return err
+	}
+	return os.RemoveAll(staging)
 }
 
 // fill restores all streams into private brokers for the nodes of one cluster.
@@ -233,7 +249,7 @@ func (c Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 	return slices.DeleteFunc(brokers, func(b *broker.Broker) bool { return b == nil }), errors.Join(failed...)
 }
 
-// commit atomically moves the staged files into the data directory.
+// commit moves the staged files into the data directory. The logs go first, so that the last step completes the restore.
 func (c Config) commit(data, stagingPath string) error {
 	if err := checkpoint.FsyncTree(stagingPath); err != nil {
 		return err
@@ -247,7 +263,15 @@ func (c Config) commit(data, stagingPath string) error {
 			return err
 		}
 	}
-	if err := os.Rename(filepath.Join(stagingPath, "jetstream"), filepath.Join(data, "jetstream")); err != nil {
+	if broker.UsesEngine {
+		if err := os.Rename(logstore.Dir(stagingPath), logstore.Dir(data)); err != nil {
+			return err
+		}
+		if err := sys.Fsync(data); err != nil {
+			return err
+		}
+	}
+	if err := os.Rename(filepath.Join(stagingPath, jetStreamDir), filepath.Join(data, jetStreamDir)); err != nil {
 		return err
 	}
 	return sys.Fsync(data)

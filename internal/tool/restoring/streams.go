@@ -49,6 +49,11 @@ func (c Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream
 		if s.Config, err = withReplicas(s.Config, s.replicas(cfg)); err != nil {
 			return nil, fmt.Errorf("the configuration of %s: %w", s, err)
 		}
+		if s.Role == saved.Origin || s.Role == saved.Replica {
+			if s.written.form, err = snapshot.FormOf(s.Stream.Stream); err != nil {
+				return nil, err
+			}
+		}
 		s.maxAge = s.settings.MaxAge()
 		if s.Role != "" {
 			s.maxAge = maxAge(cfg, &from.Stream)
@@ -136,9 +141,12 @@ func (c Config) restoreAll(ctx context.Context, brokers []*broker.Broker, stream
 		found = append(found, Difference{hole.Log.Stream(), hole.String(), true})
 	}
 	var restored []*stream
-	for _, s := range streams {
+	for i, s := range streams {
 		p.Stream = s.String()
 		to := brokers[0].Archives()
+		if broker.UsesEngine { // a single copy stays at the broker that restores it
+			to = brokers[i%len(brokers)].Archives()
+		}
 		err := to.Restore(ctx, s.Stream.Stream, c.counted(c.messages(ctx, s), s, p))
 		if err == nil {
 			restored = append(restored, s)

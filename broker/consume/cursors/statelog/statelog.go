@@ -208,6 +208,23 @@ func (l *Log) findEarlierAttempt(ctx context.Context, data []byte) (uint64, erro
 	return 0, ErrFenced
 }
 
+// Snapshot returns a record that has a whole snapshot, for a log that is not open.
+func Snapshot(batch []byte) []byte {
+	header := make([]byte, headerSize)
+	header[0] = version
+	header[1] = beginsSnapshot | endsBatch
+	return append(header, batch...)
+}
+
+// Replay returns the last snapshot and the later batches in the records of a log that is not open.
+func Replay(records [][]byte) (batches [][]byte) {
+	var r replay
+	for _, data := range records {
+		r.add(data)
+	}
+	return r.batches
+}
+
 // replay assembles batches from records.
 type replay struct {
 	batches [][]byte
