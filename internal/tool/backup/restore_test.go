@@ -38,12 +38,12 @@ func TestRestoreCompressesLog(t *testing.T) {
 
 	var stored int64
 	err := filepath.WalkDir(restored.Data, func(path string, file fs.DirEntry, err error) error {
-		if err == nil && filepath.Ext(path) == ".blk" {
+		if err == nil && (filepath.Ext(path) == ".blk" || filepath.Base(filepath.Dir(filepath.Dir(path))) == "parts") && !file.IsDir() {
 			stored += must.Get(file.Info())(t).Size()
 		}
 		return err
 	})
-	if err != nil || stored > messages*size/2 {
+	if err != nil || stored == 0 || stored > messages*size/2 {
 		t.Errorf("%d bytes of messages take %d bytes of block files (%v)", messages*size, stored, err)
 	}
 }
