@@ -21,7 +21,6 @@ import (
 type (
 	groupConsumers = consumers.Log
 	metadataLog    = streams.Metadata
-	placementLog   = cluster.Placement
 	fenceLog       = storage.Fencer
 )
 
@@ -33,10 +32,10 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	stream := l.stream()
 	openSeals := func(ctx context.Context, copies int) error { return b.openSeals(ctx, id, copies, home) }
 	written := &storage.Ingest{Stream: stream, ID: id, Replica: l.role == streams.Replica, API: b.api, Secret: b.cfg.Secret}
-	l.placementLog = cluster.NewPlacement(cluster.PlacementConfig{
+	l.placementLog = new(cluster.NewPlacement(cluster.PlacementConfig{
 		Stream: stream, ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home,
 		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
-	})
+	}))
 	l.metadataLog = streams.MetadataOf(id, stream)
 	l.groupConsumers = b.consumers.Log(id, b.gate.Admissions(), stream.End)
 	l.sealLog = new(storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) }))
@@ -68,6 +67,7 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	if b.store != nil {
 		written.Committed = func(ctx context.Context) (geo.Offset, error) { return b.store.End(ctx, id) }
 		l.sealLog = b.store.Seals(id)
+		l.placementLog = withoutRenewal{b.store.Placement(id, &info.Config)}
 		l.holeLog = withoutFillers{b.store.Holes(id)}
 	}
 }
@@ -77,6 +77,11 @@ type withoutFillers struct{ logstore.Holes }
 
 func (withoutFillers) RemoveFillers(context.Context) error            { return nil }
 func (withoutFillers) RemoveStrays(context.Context, geo.Ranges) error { return nil }
+
+// withoutRenewal implements placementLog for the storage engine, whose copies cannot diverge.
+type withoutRenewal struct{ logstore.Placement }
+
+func (withoutRenewal) RenewCopies(context.Context) error { return nil }
 
 // logStream implements streams.Stream, so that those methods are not part of CommitLog's API.
 type logStream struct{ *CommitLog }

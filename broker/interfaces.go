@@ -9,7 +9,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// Packages storage and logstore each implement the interfaces in this file, and document their methods.
+// Package logstore, and package storage or cluster, each implement the interfaces in this file, and document their methods.
 
 // Appender writes a replica or a fenced origin.
 type Appender interface {
@@ -42,6 +42,14 @@ type sealLog interface {
 	SealedTo(ctx context.Context) (block geo.Block, ok bool, err error)
 	DropSeals(ctx context.Context, last geo.Offset) error
 	TrimSeals(ctx context.Context, first geo.Offset) error
+}
+
+type placementLog interface {
+	Home() string
+	Move(ctx context.Context, to string) error
+	MoveCopy(ctx context.Context, from, to string) error
+	KeepCopies(ctx context.Context, copies int) error
+	RenewCopies(ctx context.Context) error
 }
 
 type holeLog interface {

@@ -48,7 +48,7 @@ func (b *Broker) joinCluster(ctx context.Context) error {
 func (b *Broker) senderStream() server.StreamConfig {
 	cfg := server.StreamConfig{Name: jsapi.SenderStream, Storage: server.FileStorage, Replicas: 1}
 	if b.cfg.clustered() {
-		cfg.Name += "-" + b.token("sender at " + b.cfg.Name)[:8]
+		cfg.Name = cluster.SenderStream(b.cfg.Name)
 		cfg.Placement = streams.PlacementAt(b.cfg.Name)
 	}
 	cfg.Subjects = []string{"geomq.sender." + cfg.Name} // clients may not publish there

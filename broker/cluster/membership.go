@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -22,13 +23,23 @@ const evacuationInterval = time.Second
 const electionsTimeout = 20 * time.Second
 
 // Membership removes brokers from a cluster. Its methods can be repeated after an error or a crash.
-type Membership struct{ api *jsapi.Client }
+type Membership struct {
+	api *jsapi.Client
+	// roster is nil unless the logs of a cluster are in store.
+	store  *logstore.Store
+	roster *Roster
+}
 
 // Membership returns the Membership of the Inventory's cluster.
-func (v *Inventory) Membership() Membership { return Membership{v.api} }
+func (v *Inventory) Membership() Membership { return Membership{v.api, v.store, v.roster} }
 
 // Members returns the brokers that count for the cluster's quorum.
-func (m Membership) Members() []jsapi.Member { return m.api.Members() }
+func (m Membership) Members() []jsapi.Member {
+	if m.roster != nil {
+		return m.withRoster(m.api.Members())
+	}
+	return m.api.Members()
+}
 
 // Find returns the member that has a name or a Raft ID.
 func (m Membership) Find(name string) (jsapi.Member, bool) {
@@ -49,15 +60,30 @@ func (m Membership) Connected(member jsapi.Member) bool {
 // Assignments returns the streams of all accounts that have a copy at a member, or are getting one. The error is a
 // *jsapi.LeaderlessError unless every stream has a leader.
 func (m Membership) Assignments(ctx context.Context, member jsapi.Member) ([]jsapi.Assignment, error) {
+	found, err := m.streamsAt(ctx, member)
+	if err != nil || m.roster == nil {
+		return found, err
+	}
+	logs, err := awaitLeaders(ctx, func() ([]jsapi.Assignment, error) { return m.logsAt(ctx, member) })
+	return append(logs, found...), err
+}
+
+// streamsAt is like Assignments for JetStream's streams.
+func (m Membership) streamsAt(ctx context.Context, member jsapi.Member) ([]jsapi.Assignment, error) {
 	return m.list(ctx, func(info *server.StreamInfo) bool { return includes(info.Cluster, member) })
 }
 
 type streamFilter func(*server.StreamInfo) bool
 
-// list is like Assignments for the streams that match.
+// list is like streamsAt for the streams that match.
 func (m Membership) list(ctx context.Context, match streamFilter) ([]jsapi.Assignment, error) {
+	return awaitLeaders(ctx, func() ([]jsapi.Assignment, error) { return m.tryList(ctx, match) })
+}
+
+// awaitLeaders repeats a listing while a stream has no leader, for up to electionsTimeout.
+func awaitLeaders(ctx context.Context, list func() ([]jsapi.Assignment, error)) ([]jsapi.Assignment, error) {
 	for deadline := time.Now().Add(electionsTimeout); ; {
-		found, err := m.tryList(ctx, match)
+		found, err := list()
 		_, leaderless := errors.AsType[*jsapi.LeaderlessError](err)
 		temporary := leaderless || jsapi.Temporary(err)
 		if !temporary || time.Now().After(deadline) {
@@ -102,7 +128,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 	err = api.Streams(ctx, func(info *server.StreamInfo) {
 		cfg := &info.Config
 		led[cfg.Name] = info.Cluster != nil && info.Cluster.Leader != ""
-		if !led[cfg.Name] || !match(info) {
+		if !led[cfg.Name] || isSenderStream(account, cfg.Name) || !match(info) {
 			return
 		}
 		managed := cfg.Metadata[jsapi.MetaRole] != "" || cfg.Metadata[jsapi.MetaBucket] != ""
@@ -115,7 +141,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 		return nil, err
 	}
 	for _, name := range names {
-		if !led[name] {
+		if !led[name] && !isSenderStream(account, name) {
 			return nil, &jsapi.LeaderlessError{Account: account, Stream: name}
 		}
 	}
@@ -130,6 +156,11 @@ func includes(group *server.ClusterInfo, member jsapi.Member) bool {
 // Evacuate moves a running member's copies of streams and consumers to other brokers, and blocks until it has none. A stream
 // that is on all brokers loses a copy. It does not move pinned streams. progress receives the copies that remain.
 func (m Membership) Evacuate(ctx context.Context, member jsapi.Member, progress func([]jsapi.Assignment)) error {
+	if m.roster != nil {
+		if err := m.evacuateLogs(ctx, member, progress); err != nil {
+			return err
+		}
+	}
 	const maxRequests = 15
 	ineffective := 0 // consecutive requests after which nothing moved
 	err := m.awaitVacant(ctx, member, func(remaining []jsapi.Assignment) error {
@@ -165,6 +196,11 @@ func noRoomError(a jsapi.Assignment) error {
 // Remove removes a stopped member from the meta group, and blocks until it has left the groups of all streams. JetStream
 // would replace the only copy of a stream with an empty one, so the caller must first check that Assignments succeeds.
 func (m Membership) Remove(ctx context.Context, member jsapi.Member, progress func([]jsapi.Assignment)) error {
+	if m.roster != nil {
+		if err := m.removeFromRoster(ctx, member, progress); err != nil {
+			return err
+		}
+	}
 	err := jsapi.Retry(ctx, func() error {
 		err := m.api.In(datadir.SystemAccount).Call(ctx, "SERVER.REMOVE", server.JSApiMetaServerRemoveRequest{Peer: member.ID}, nil)
 		switch {
@@ -216,7 +252,7 @@ func (m Membership) Replicas(ctx context.Context, stream string) (int, error) {
 // awaitVacant calls step with a member's copies until there are none.
 func (m Membership) awaitVacant(ctx context.Context, member jsapi.Member, step func([]jsapi.Assignment) error) error {
 	for {
-		remaining, err := m.Assignments(ctx, member)
+		remaining, err := m.streamsAt(ctx, member)
 		if err != nil || len(remaining) == 0 {
 			return err
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/broker/cluster"
 	"geomq/configs"
 	"geomq/geo"
@@ -316,7 +317,9 @@ func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	w.dropCopies(brokers[0], control)
+	if !broker.UsesEngine { // it keeps control logs on every broker
+		w.dropCopies(brokers[0], control)
+	}
 	w.nodes["eu-west"].Event(testRecord("while it is copied", "while it is copied"))
 	w.awaitEvent(brokers[0], "eu-west", "while it is copied")
 	w.awaitCopies(brokers[0], control, 3)

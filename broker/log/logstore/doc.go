@@ -22,6 +22,10 @@
 // The leader of a part enforces its limits in the background. A log never begins with a hole: the offsets before its first entry, or
 // before its first damage, are trimmed.
 //
+// # Placement
+//
+// The leader of a log also moves it, with its seals, to a shard that has the copies which its definition asks for.
+//
 // # Concurrency and failure
 //
 // All types are safe for concurrent use, and work at any broker of a cluster. A change is durable when its call returns, apart from the entries and cursors of a lazy log. A call

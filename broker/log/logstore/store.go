@@ -116,6 +116,7 @@ func (s *Store) Start(ctx context.Context) error {
 	tasks.Go(func() { s.enforceRetention(ctx, e) })
 	if s.clustered() {
 		tasks.Go(func() { s.followRoster(ctx, e) })
+		tasks.Go(func() { s.enforcePlacements(ctx, e) })
 	}
 	s.stopTasks = func() {
 		cancel(classified{errStopped, jsapi.ErrRefused})
@@ -224,6 +225,10 @@ func (s *Store) call(ctx context.Context, operation func(context.Context, *engin
 	if e := s.engine.Load(); e != nil {
 		err = operation(limited, e)
 	}
+	return classify(ctx, err)
+}
+
+func classify(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, engine.ErrNoPart):
 		return classified{err, server.NewJSStreamNotFoundError()}

@@ -16,6 +16,9 @@
 // context ends, unless it may have had an effect. Concurrent and interrupted calls of Create and Remove never put a part into two
 // shards. If lost data brings back a removed part, only the copy that the directory names is served, and neither is deleted.
 //
+// [Engine.Move] loses no acknowledged change, and at no time do two copies of a part accept one. An interrupted move is completed or
+// undone without its caller.
+//
 // A planned change of the leader answers every publish that has reached a broker. Meanwhile, producers get "no responders".
 //
 // # Concurrency

@@ -60,6 +60,7 @@ func (t *term) run(ctx context.Context) {
 	if t.replica.name == controlShard {
 		tasks.Go(func() { t.rebuildDirectory(leading) })
 		tasks.Go(func() { t.replica.engine.superviseMoves(leading) })
+		tasks.Go(func() { t.replica.engine.replaceLostBrokers(leading) })
 	}
 	for ctx.Err() == nil && !sys.IsClosed(t.writer.Done()) {
 		if t.replica.isWithdrawn() {

@@ -65,6 +65,7 @@ func (t *Tail) ImportIDs(runs []entry.Entry) {
 	b := t.writer.open()
 	b.beginRun(kindImportIDs, t.info.Number, 0)
 	b.running = nil
+	b.note(false)
 	for i := range runs {
 		b.addEntry(&runs[i])
 	}

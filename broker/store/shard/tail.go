@@ -44,6 +44,9 @@ func (t *Tail) Open() bool {
 	return !t.info.Config.Replica && !t.info.Config.Fenced && !t.info.Unclean && !t.info.Move.Closed
 }
 
+// isLazy is false during a move, whose target must never get entries that the source can still lose.
+func (t *Tail) isLazy() bool { return t.info.Config.Lazy && t.info.Move.ID == 0 }
+
 // Next returns the offset after the last one that has been used or skipped.
 func (t *Tail) Next() geo.Offset { return t.last + 1 }
 
@@ -134,7 +137,7 @@ func (t *Tail) Append(e *entry.Entry) {
 	if b.running != t {
 		b.beginRun(kindAppend, t.info.Number, t.last)
 		b.running = t
-		b.note(t.info.Config.Lazy)
+		b.note(t.isLazy())
 		b.appends = append(b.appends, appended{tail: t})
 	}
 	b.addEntry(e)
@@ -273,7 +276,7 @@ func (t *Tail) SaveCursors(data []byte, isSnapshot bool) {
 	if isSnapshot {
 		k = kindCursorSnapshot
 	}
-	t.writer.addLazy(k, t.info.Number, data, t.info.Config.Lazy)
+	t.writer.addLazy(k, t.info.Number, data, t.isLazy())
 }
 
 // Remove removes the part, with its entries and cursors.

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"geomq/broker"
 	"geomq/broker/cluster"
 	"geomq/broker/log/streams"
 	"geomq/geo"
@@ -77,6 +78,9 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool, failed error)
 		}
 		mine, ok := own[h.ID]
 		settled = settled && ok && h.Silent.IsZero() && mine.Extent.Entries == h.Extent.Entries && !slices.ContainsFunc(h.Copies, func(c cluster.Copy) bool { return !c.InSync })
+		if broker.UsesEngine { // it repairs a copy from the other members by itself
+			continue
+		}
 		if !ok || len(h.Copies) < 2 || !h.Silent.IsZero() || h.Leader == "" || h.Leader == r.Config.Node {
 			continue
 		}
@@ -95,6 +99,9 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held cluster.Held) error 
 	_, known := r.Configured.Named(held.ID.Log)
 	want := r.Configured.Copies(held.ID.Log)
 	managed := known || held.ID.Control()
+	if broker.UsesEngine && held.ID.Control() { // it is on every broker
+		return nil
+	}
 	if held.Leader != r.Config.Node || !managed || len(held.Copies) == want {
 		return nil
 	}

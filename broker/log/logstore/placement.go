@@ -1,0 +1,221 @@
+package logstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
+	"geomq/broker/store/engine"
+	"geomq/geo"
+	"geomq/internal/sys"
+)
+
+// A log's definition says how many copies it should have, and may pin a single copy to a broker. Its leader moves it to a shard that
+// fits, and its seals after it. So a change is durable at once, and is completed after any crash.
+
+// placementInterval is the time between two checks that the logs are where their definitions want them.
+const placementInterval = 500 * time.Millisecond
+
+// ErrCopies is returned by Move for a replicated log.
+var ErrCopies = errors.New("not possible for a log with several copies")
+
+// Placement changes which brokers store a log. Producers and readers continue meanwhile, and each call can be repeated.
+type Placement struct {
+	store *Store
+	id    geo.CommitLog
+	home  string
+}
+
+// Placement returns the Placement of a log with a definition.
+func (s *Store) Placement(id geo.CommitLog, definition *server.StreamConfig) Placement {
+	return Placement{store: s, id: id, home: streams.HomeOf(definition.Placement)}
+}
+
+// Home returns the broker to which that definition pins the log's only copy, or "".
+func (p Placement) Home() string { return p.home }
+
+// KeepCopies sets the number of copies, which are then made in the background. A control log stays on every broker.
+func (p Placement) KeepCopies(ctx context.Context, copies int) error {
+	err := p.store.Change(ctx, p.id, func(info *server.StreamInfo) (server.StreamConfig, error) {
+		if brokers := max(len(p.store.brokers()), 1); copies > brokers {
+			return info.Config, fmt.Errorf("the region has only %d brokers", brokers)
+		}
+		info.Config.Replicas = copies
+		return info.Config, nil
+	})
+	if err != nil {
+		return fmt.Errorf("keep %d copies of %s: %w", copies, p.id, err)
+	}
+	return nil
+}
+
+// Move pins a single-copy log to a broker, and waits until it is there.
+func (p Placement) Move(ctx context.Context, to string) error {
+	pin := func(info *server.StreamInfo) (server.StreamConfig, error) {
+		switch {
+		case info.Config.Replicas > 1 || p.id.Control():
+			return info.Config, ErrCopies
+		case !slices.Contains(p.store.brokers(), to):
+			return info.Config, fmt.Errorf("the cluster has only the brokers %q", p.store.brokers())
+		}
+		info.Config.Placement = streams.PlacementAt(to)
+		return info.Config, nil
+	}
+	err := jsapi.Retry(ctx, func() error { return p.store.Change(ctx, p.id, pin) })
+	if err == nil {
+		err = jsapi.Retry(ctx, func() error { return p.store.move(ctx, p.id, engine.Placement{Copies: 1, Broker: to}) })
+	}
+	if err != nil {
+		return fmt.Errorf("move %s to %s: %w", p.id, to, err)
+	}
+	return nil
+}
+
+// MoveCopy replaces a broker's copy with one on another broker, if it has one, and waits until that is done.
+func (p Placement) MoveCopy(ctx context.Context, from, to string) error {
+	if err := jsapi.Retry(ctx, func() error { return p.tryMoveCopy(ctx, from, to) }); err != nil {
+		return fmt.Errorf("move a copy of %s from %s to %s: %w", p.id, from, to, err)
+	}
+	return nil
+}
+
+func (p Placement) tryMoveCopy(ctx context.Context, from, to string) error {
+	s := p.store
+	have, err := s.read(ctx, engine.Query{Part: p.id})
+	if err != nil {
+		return err
+	}
+	definition, _ := s.definitions.of(&have.Info) // it is nil unless the part is a log
+	isPinned := definition != nil && definition.Replicas == 1 && streams.HomeOf(definition.Placement) != ""
+	isSingle := have.Term == 0
+	brokers := slices.Clone(s.brokersOf(have.Shard))
+	switch i := slices.Index(brokers, from); {
+	case isSingle && have.Leader == from && isPinned:
+		return p.Move(ctx, to)
+	case isSingle && have.Leader == from:
+		return s.move(ctx, p.id, engine.Placement{Copies: 1, Broker: to})
+	case i >= 0:
+		brokers[i] = to
+		return s.move(ctx, p.id, engine.Placement{Copies: len(brokers), Brokers: brokers})
+	}
+	return nil
+}
+
+// brokers lists the brokers of the cluster, and is empty for a standalone broker.
+func (s *Store) brokers() []string {
+	if !s.clustered() {
+		return nil
+	}
+	return s.cfg.Roster.Brokers()
+}
+
+func (s *Store) brokersOf(shard string) []string {
+	if e := s.engine.Load(); e != nil {
+		return e.Placements()[shard]
+	}
+	return nil
+}
+
+// move moves a part, and then its seals if it has any. It has no timeout, because that depends on their size.
+func (s *Store) move(ctx context.Context, id geo.CommitLog, p engine.Placement) error {
+	e := s.engine.Load()
+	if e == nil {
+		return classify(ctx, errStopped)
+	}
+	if err := e.Move(ctx, id, p); err != nil || engine.IsAuxiliary(id) {
+		return classify(ctx, err)
+	}
+	return jsapi.IgnoreNoStream(classify(ctx, e.Move(ctx, sealsOf(id), sealsPlacement(p))))
+}
+
+// sealsPlacement returns where the seals of a log belong. The Broker of a single copy must be known.
+func sealsPlacement(log engine.Placement) engine.Placement {
+	if log.Copies == 1 {
+		return log
+	}
+	return engine.Placement{Copies: engine.Everywhere}
+}
+
+// enforcePlacements moves the logs that this broker leads to where their definitions want them, until ctx is cancelled.
+func (s *Store) enforcePlacements(ctx context.Context, e *engine.Engine) {
+	task := sys.Task{Name: "move logs to the brokers that should store them"}
+	for sys.Tick(ctx, placementInterval) {
+		var errs []error
+		for _, id := range e.Parts() {
+			errs = append(errs, s.enforcePlacement(ctx, e, id))
+		}
+		task.Report(ctx, errors.Join(errs...))
+	}
+}
+
+func (s *Store) enforcePlacement(ctx context.Context, e *engine.Engine, id geo.CommitLog) error {
+	state, leads := e.LedState(id)
+	if !leads || !isLog(&state.Info) {
+		return nil
+	}
+	definition, err := s.definitions.of(&state.Info)
+	if err != nil {
+		return err
+	}
+	p := s.placementOf(id, definition)
+	seals := sealsPlacement(engine.Placement{Copies: p.Copies, Broker: s.cfg.Name})
+	switch {
+	case p.Copies > len(s.brokers()): // the status reports that brokers are missing
+	case !e.IsPlaced(id, p):
+		err = e.Move(ctx, id, p)
+	case !e.IsPlaced(sealsOf(id), seals):
+		err = e.Move(ctx, sealsOf(id), seals)
+	}
+	return jsapi.IgnoreNoStream(classify(ctx, err))
+}
+
+// Evacuate moves this broker's single copies to the other brokers, and begins to move its shards. A shard that is on all brokers
+// keeps its copy. Call it again until Leaving has no result.
+func (s *Store) Evacuate(ctx context.Context) error {
+	err := s.call(ctx, func(ctx context.Context, e *engine.Engine) error { return e.Evacuate(ctx, s.cfg.Name) })
+	if err != nil {
+		return err
+	}
+	singles := s.singleCopies()
+	if logs := slices.DeleteFunc(slices.Clone(singles), engine.IsAuxiliary); len(logs) > 0 { // their seals move with them
+		singles = logs
+	}
+	others := slices.DeleteFunc(s.brokers(), func(other string) bool { return other == s.cfg.Name })
+	for i, id := range singles {
+		err := Placement{store: s, id: id}.tryMoveCopy(ctx, s.cfg.Name, others[i%len(others)])
+		if jsapi.IgnoreNoStream(err) != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// singleCopies lists the parts whose only copy is on this broker.
+func (s *Store) singleCopies() []geo.CommitLog {
+	if e := s.engine.Load(); e != nil {
+		return slices.DeleteFunc(e.Parts(), e.Replicated)
+	}
+	return nil
+}
+
+// Leaving names what has yet to leave this broker after Evacuate, or another one after its removal from the Roster.
+func (s *Store) Leaving(ctx context.Context, broker string) (names []string, _ error) {
+	if broker == s.cfg.Name {
+		for _, id := range s.singleCopies() {
+			names = append(names, id.Stream())
+		}
+	}
+	err := s.call(ctx, func(ctx context.Context, e *engine.Engine) error {
+		for _, name := range e.Leaving(ctx, broker) {
+			names = append(names, "shard "+name)
+		}
+		return nil
+	})
+	return names, err
+}
