@@ -12,10 +12,19 @@
 // clients and backups see it in that form. It is stored in the part's metadata, so it changes in one order with the entries.
 // A part without a definition is not a log yet: its creation is in progress, or was interrupted.
 //
+// # Streams
+//
+// Backups, and the data directories of earlier releases, have each part as a JetStream stream. [Store.Import] stores such a
+// stream, and [Store.Describe] and [Store.Export] present a part as one.
+//
 // # Retention
 //
 // The leader of a part enforces its limits in the background. A log never begins with a hole: the offsets before its first entry, or
 // before its first damage, are trimmed.
+//
+// # Placement
+//
+// The leader of a log also moves it, with its seals, to a shard that has the copies which its definition asks for.
 //
 // # Concurrency and failure
 //

@@ -41,6 +41,7 @@ type Config struct {
 	HasInterest func(subject string) bool
 	Stalled     func() bool
 	Copied      bool
+	Offline     bool
 	System      func() wire.Config
 	App         publish.Broker
 	Publish     publish.Config
@@ -89,7 +90,7 @@ func (s *Store) Start(ctx context.Context) error {
 		return err
 	}
 	cfg := engine.Config{
-		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
+		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, Offline: s.cfg.Offline, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
 	}
 	if s.clustered() {
@@ -115,6 +116,7 @@ func (s *Store) Start(ctx context.Context) error {
 	tasks.Go(func() { s.enforceRetention(ctx, e) })
 	if s.clustered() {
 		tasks.Go(func() { s.followRoster(ctx, e) })
+		tasks.Go(func() { s.enforcePlacements(ctx, e) })
 	}
 	s.stopTasks = func() {
 		cancel(classified{errStopped, jsapi.ErrRefused})
@@ -223,6 +225,10 @@ func (s *Store) call(ctx context.Context, operation func(context.Context, *engin
 	if e := s.engine.Load(); e != nil {
 		err = operation(limited, e)
 	}
+	return classify(ctx, err)
+}
+
+func classify(ctx context.Context, err error) error {
 	switch {
 	case errors.Is(err, engine.ErrNoPart):
 		return classified{err, server.NewJSStreamNotFoundError()}

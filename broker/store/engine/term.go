@@ -60,13 +60,30 @@ func (t *term) run(ctx context.Context) {
 	if t.replica.name == controlShard {
 		tasks.Go(func() { t.rebuildDirectory(leading) })
 		tasks.Go(func() { t.replica.engine.superviseMoves(leading) })
+		tasks.Go(func() { t.replica.engine.replaceLostBrokers(leading) })
 	}
 	for ctx.Err() == nil && !sys.IsClosed(t.writer.Done()) {
 		if t.replica.isWithdrawn() {
 			sys.Sleep(ctx, stallInterval)
 			continue
 		}
-		t.servePublishes(ctx)
+		if t.replica.engine.cfg.Offline {
+			t.answerOffline(ctx)
+		} else {
+			t.servePublishes(ctx)
+		}
+	}
+}
+
+// answerOffline answers one request that is meant for the publish.Server, unless the term ends first.
+func (t *term) answerOffline(ctx context.Context) {
+	select {
+	case updated := <-t.updates:
+		close(updated)
+	case h := <-t.handovers:
+		h.result <- fmt.Errorf("%w: broker %s is converting its data", ErrUnavailable, t.replica.engine.cfg.Broker)
+	case <-t.writer.Done():
+	case <-ctx.Done():
 	}
 }
 

@@ -3,6 +3,7 @@ package shard
 import (
 	"fmt"
 	"slices"
+	"time"
 	"unicode/utf8"
 
 	"geomq/geo"
@@ -42,6 +43,9 @@ func (t *Tail) Number() uint64 { return t.info.Number }
 func (t *Tail) Open() bool {
 	return !t.info.Config.Replica && !t.info.Config.Fenced && !t.info.Unclean && !t.info.Move.Closed
 }
+
+// isLazy is false during a move, whose target must never get entries that the source can still lose.
+func (t *Tail) isLazy() bool { return t.info.Config.Lazy && t.info.Move.ID == 0 }
 
 // Next returns the offset after the last one that has been used or skipped.
 func (t *Tail) Next() geo.Offset { return t.last + 1 }
@@ -133,7 +137,7 @@ func (t *Tail) Append(e *entry.Entry) {
 	if b.running != t {
 		b.beginRun(kindAppend, t.info.Number, t.last)
 		b.running = t
-		b.note(t.info.Config.Lazy)
+		b.note(t.isLazy())
 		b.appends = append(b.appends, appended{tail: t})
 	}
 	b.addEntry(e)
@@ -188,6 +192,26 @@ func (t *Tail) Skip(last geo.Offset) {
 		t.writer.add(kindSkip, t.info.Number, appendOffsets(nil, t.last, last))
 		t.last = last
 	}
+}
+
+// Lose is like Skip, but makes the offsets damage. It is for a part whose entries come from a damaged source.
+func (t *Tail) Lose(last geo.Offset) {
+	if last = min(last, MaxOffset); last > t.last {
+		t.writer.add(kindSkip, t.info.Number, appendOffsets(nil, last, last)) // a log that ends before the first offset has lost the rest
+		t.last = last
+	}
+}
+
+// MarkUnclean sets Info.Unclean.
+func (t *Tail) MarkUnclean() {
+	t.writer.add(kindUnclean, t.info.Number, nil)
+	t.info.Unclean = true
+}
+
+// SetCreated replaces Info.Created.
+func (t *Tail) SetCreated(created time.Time) {
+	t.writer.addJSON(kindSetCreated, t.info.Number, created)
+	t.info.Created = created
 }
 
 // BeginEpoch skips the offsets before first, and ends the part's being unclean. The caller must know that no offset from first on
@@ -252,7 +276,7 @@ func (t *Tail) SaveCursors(data []byte, isSnapshot bool) {
 	if isSnapshot {
 		k = kindCursorSnapshot
 	}
-	t.writer.addLazy(k, t.info.Number, data, t.info.Config.Lazy)
+	t.writer.addLazy(k, t.info.Number, data, t.isLazy())
 }
 
 // Remove removes the part, with its entries and cursors.
