@@ -25,9 +25,12 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/parallel"
 )
 
 var testLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
+
+func TestMain(m *testing.M) { parallel.Run(m, parallel.All) }
 
 type noPolicy struct{ Producers }
 

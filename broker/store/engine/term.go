@@ -227,7 +227,7 @@ func (t *term) write(ctx context.Context, c *call) (reply, error) {
 		return reply{}, fmt.Errorf("%w: shard %s has not confirmed the commit: %v", ErrUnknown, t.replica.name, err)
 	case c.Op == opList:
 		return reply{Parts: t.listParts()}, refusal
-	case c.Op == opChange && c.Request.Config != nil && !c.Request.NoWait && refusal == nil:
+	case c.Op == opChange && c.Request.Config != nil && !c.Request.Config.Replica && !c.Request.NoWait && refusal == nil:
 		t.awaitUpdate(ctx)
 	}
 	return reply{}, refusal
