@@ -98,8 +98,10 @@ func (s *Server) Answer(c Caller, endpoint string, body []byte) (response []byte
 	if shadowed, err := s.names.shadowed(ctx, c.Account, r.Stream.Name); shadowed || err != nil {
 		return encode(r, nil, err), !shadowed
 	}
-	if c.Team != nil && c.Broker != s.cfg.Name && !s.cfg.API.Standalone {
-		// Any broker may receive a team's request, but only the client's broker knows where its last consumer stopped.
+	// Any broker may receive these requests. Only the client's broker knows where its last consumer stopped, and has certainly read its
+	// last change.
+	anyBroker := c.Team != nil || jsapi.IsIntercepted(endpoint)
+	if anyBroker && c.Broker != s.cfg.Name && !s.cfg.API.Standalone {
 		if response, err := s.peers.forward(ctx, brokerID(c.Broker), r); !errors.Is(err, rpc.ErrNoResponder) {
 			return encode(r, response, err), true
 		}
