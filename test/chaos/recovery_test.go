@@ -16,6 +16,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
@@ -108,13 +110,16 @@ func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand
 
 // markTail returns a function that removes, after a power cut, everything that a stream with
 // flush: async stores from now on. PowerCut alone may lose nothing: it picks a random moment, and
-// it keeps whatever the kernel happened to write back.
+// it keeps whatever the kernel happened to write back. In the storage engine, the broker's other single copies lose their tails too.
 func markTail(t *testing.T, s *site, stream string) (lose func()) {
 	t.Helper()
-	dir := filepath.Join(s.data, "jetstream", "APP", "streams", stream, "msgs")
-	before := blockFileSizes(t, dir)
+	files := filepath.Join(s.data, "jetstream", "APP", "streams", stream, "msgs", "*.blk")
+	if broker.UsesEngine {
+		files = filepath.Join(logstore.Dir(s.data), "local", "wal", "*")
+	}
+	before := fileSizes(t, files)
 	return func() {
-		for path, size := range blockFileSizes(t, dir) {
+		for path, size := range fileSizes(t, files) {
 			if err := os.Truncate(path, min(size, before[path])); err != nil {
 				t.Fatal(err)
 			}
@@ -122,10 +127,10 @@ func markTail(t *testing.T, s *site, stream string) (lose func()) {
 	}
 }
 
-// blockFileSizes returns the sizes of JetStream's block files in dir, by path.
-func blockFileSizes(t *testing.T, dir string) map[string]int64 {
+// fileSizes returns the sizes of the files that match a pattern, by path.
+func fileSizes(t *testing.T, pattern string) map[string]int64 {
 	t.Helper()
-	paths, err := filepath.Glob(filepath.Join(dir, "*.blk"))
+	paths, err := filepath.Glob(pattern)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -97,7 +98,9 @@ func TestSlowPowerCutWithMixedFlushPolicies(t *testing.T) {
 	loseTail := markTail(t, r.sites[0], "CLICKS@us-east")
 	after(t, time.Second+time.Duration(rng.Int64N(int64(time.Second))))
 	r.PowerCut(t, rng, "us-east")
-	loseTail()
+	if !broker.UsesEngine {
+		loseTail()
+	}
 	r.Restart(t, "us-east")
 	after(t, time.Second)
 	stop()
@@ -105,7 +108,12 @@ func TestSlowPowerCutWithMixedFlushPolicies(t *testing.T) {
 		all := <-written
 		lost := missing(t, r.sites[0].Region, all)
 		t.Logf("%s: %d messages were acknowledged, and %d of them are lost", topic, all.count(), lost)
-		checkLoss(t, map[string]configs.Flush{"orders.created.": configs.FlushSync, "clicks.": configs.FlushAsync}[topic], lost)
+		switch {
+		case topic != "clicks.":
+			checkLoss(t, configs.FlushSync, lost)
+		case !broker.UsesEngine: // there, each sync of ORDERS also stores the clicks, so none may have been lost
+			checkLoss(t, configs.FlushAsync, lost)
+		}
 		if len(all.streams) != 1 {
 			t.Errorf("%s: %d streams were written, want 1", topic, len(all.streams))
 		}
