@@ -115,12 +115,15 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 		}
 	}
+	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
+	b.openLogins()
 	if UsesEngine {
+		if err := b.convert(ctx); err != nil {
+			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
+		}
 		b.store = newStore(b)
 		b.parts = b.store
 	}
-	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
-	b.openLogins()
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
 		Queued: b.queued,
@@ -136,6 +139,9 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	}
 	if err != nil {
 		b.Close()
+		if errors.Is(err, errRegionConverts) {
+			return Open(ctx, cfg)
+		}
 		if failure := b.engine.Failing(); errors.Is(failure, datadir.ErrSyncFailed) {
 			err = errors.Join(err, failure)
 		}
@@ -262,7 +268,7 @@ func (b *Broker) start(ctx context.Context) error {
 		}
 	}
 	b.runUntilClose(ctx, b.virtual.Run) // last, because it releases the pull requests for all subscribers
-	if err := b.engine.Ready(ctx); err != nil {
+	if err := b.awaitJetStream(ctx); err != nil {
 		return err
 	}
 	if err := b.reports.CheckReleases(ctx, b.cfg.Brokers); err != nil {
@@ -270,6 +276,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	if b.store != nil {
 		if err := b.joinCluster(ctx); err != nil {
+			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
+		}
+		if err := upgrade.Finish(ctx, b.cfg.Data, b.api); err != nil {
 			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 		}
 	}

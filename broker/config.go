@@ -8,6 +8,7 @@ import (
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/embedded"
+	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
@@ -75,6 +76,8 @@ type Config struct {
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.
 	TailLost func(geo.CommitLog) error
+	// Conversion configures the conversion of a directory that an earlier release has written.
+	Conversion upgrade.Conversion
 	// RepairsInPlace indicates that the caller restores damaged entries through Broker.Blocks. A start then
 	// removes the corrupt entries of the newest file even if the server would not truncate it.
 	RepairsInPlace bool

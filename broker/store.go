@@ -17,7 +17,9 @@ import (
 )
 
 // newStore returns the broker's storage, which is started before each server.
-func newStore(b *Broker) *logstore.Store {
+func newStore(b *Broker) *logstore.Store { return logstore.New(storeConfig(b)) }
+
+func storeConfig(b *Broker) logstore.Config {
 	cfg := logstore.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
@@ -34,7 +36,7 @@ func newStore(b *Broker) *logstore.Store {
 			return streams.Fence(c, id, b.cfg.Secret)
 		}
 	}
-	return logstore.New(cfg)
+	return cfg
 }
 
 func (b *Broker) isLazy(id geo.CommitLog) bool {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/broker/server/datadir"
+	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
@@ -117,6 +118,9 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
+	cfg.Conversion = upgrade.Conversion{
+		StoppedCleanly: n.shared.DataDir.Marker.Previous().Clean, Prepare: func() error { return topology.Save(n.config()) }, Log: n.log,
+	}
 	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
 	cfg.HasStandbys = n.cfg.Broker.Elects()
 	cfg.PublishLatency = n.latency.Observer

@@ -36,13 +36,21 @@ type Description struct {
 }
 
 // Exports lists the streams of which this broker has a copy.
-func (s *Store) Exports() (names []string) {
+func (s *Store) Exports() []string {
 	if e := s.engine.Load(); e != nil {
-		for _, id := range e.Parts() {
+		return streamsOf(e.Parts())
+	}
+	return nil
+}
+
+// streamsOf leaves out the parts that concern only the present brokers.
+func streamsOf(ids []geo.CommitLog) (names []string) {
+	for _, id := range ids {
+		if id != definitionsID && id != engine.Auxiliary(ownPrefix+ConversionJournal) {
 			names = append(names, streamOf(id))
 		}
 	}
-	return slices.DeleteFunc(names, func(name string) bool { return name == ownPrefix+ConversionJournal })
+	return names
 }
 
 // Describe describes one of the Exports. If there is none of that name, the error is part.ErrNoCopy or has jsapi.CodeStreamNotFound.

@@ -378,13 +378,11 @@ func (s *Store) Fill(ctx context.Context, cfg *server.StreamConfig, messages Mes
 }
 
 // Streams lists the logs, views, seals and journals of the region by the names of their streams.
-func (s *Store) Streams() (names []string) {
+func (s *Store) Streams() []string {
 	if e := s.engine.Load(); e != nil {
-		for _, id := range e.AllParts() {
-			names = append(names, streamOf(id))
-		}
+		return streamsOf(e.AllParts())
 	}
-	return names
+	return nil
 }
 
 // RemoveStream removes the part that has a stream's messages, if it exists.

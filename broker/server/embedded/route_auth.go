@@ -76,7 +76,7 @@ func (c Config) checkPeers(ctx context.Context) error {
 			c.Log.Warn("cannot open a route to a broker of this region", "address", c.Routes[i], "error", err)
 		}
 	}
-	if len(outdated) == 0 || slices.Contains(results, nil) {
+	if len(outdated) == 0 || c.Converting || slices.Contains(results, nil) {
 		return nil
 	}
 	return fmt.Errorf("this version cannot share a cluster with 0.5.0 or earlier, which still runs at %s: "+

@@ -93,6 +93,9 @@ func (e *Server) Start(ctx context.Context) error {
 
 // Ready waits until JetStream responds, which in a cluster requires a meta leader, and until the routes are complete.
 func (e *Server) Ready(ctx context.Context) error {
+	if e.cfg.Converting && !e.Running().JetStreamEnabled() {
+		return nil
+	}
 	if err := e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) }); err != nil {
 		return err
 	}

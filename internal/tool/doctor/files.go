@@ -109,6 +109,7 @@ func (chk *checker) dataDir() {
 		chk.add("data", Notice, "%s is %s", data, text)
 	}
 	chk.freeSpace(there)
+	chk.conversion()
 	chk.flushes(there)
 }
 

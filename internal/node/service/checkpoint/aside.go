@@ -16,7 +16,7 @@ const asideFile = "set-aside"
 
 // stateNames are the files and directories that make up a node's state, in the order in which they are moved. The
 // shutdown marker goes first, because a directory without it is never trusted.
-var stateNames = []string{"running", "identity", "notes", "jetstream", "stream-configurations", "removing", "groups.json", "groups.journal"}
+var stateNames = []string{"running", "identity", "notes", "store", "jetstream", "stream-configurations", "removing", "groups.json", "groups.journal"}
 
 // stateFiles returns stateNames, and the files of the views in dir.
 func stateFiles(dir string) ([]string, error) {

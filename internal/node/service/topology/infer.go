@@ -6,7 +6,10 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"geomq/broker/log/logstore"
+	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
+	"geomq/broker/upgrade"
 	"geomq/configs"
 	"geomq/geo"
 )
@@ -20,8 +23,8 @@ func infer(cfg *configs.Config) record {
 	// the meta group.
 	ranAlone := name != "" && routes == 0
 	groups := len(datadir.Groups(cfg.Data))
-	joined := groups > 1 || r.Kind == cluster
-	hasRun := exists(filepath.Join(cfg.Data, "running")) // otherwise it was restored, perhaps from another topology
+	joined := groups > 1 || r.Kind == cluster || exists(filepath.Join(logstore.Dir(cfg.Data), "control")) // the shard of all brokers
+	hasRun := exists(filepath.Join(cfg.Data, "running"))                                                  // otherwise it was restored, perhaps from another topology
 	switch {
 	case joined && routes > 0:
 		r.Kind = cluster
@@ -63,19 +66,43 @@ func decidedQueuesAlone(data string) bool {
 func storedModes(cfg *configs.Config) map[geo.LogName]configs.Mode {
 	configured := recordOf(cfg).Modes
 	modes := map[geo.LogName]configs.Mode{}
-	for _, store := range datadir.AppStreams(cfg.Data) {
-		id, err := geo.ParseCommitLog(store.Name())
-		if err != nil || id.Origin != cfg.Region || modes[id.Log] == configured[id.Log] {
+	for id, stored := range storedLayouts(cfg.Data) {
+		if id.Origin != cfg.Region || modes[id.Log] == configured[id.Log] {
 			continue
 		}
-		switch stored := store.Configuration(); {
-		case stored.Replicas > 1:
+		switch {
+		case stored.copies > 1:
 			modes[id.Log] = configs.ModeSync
-		case stored.Placement != nil && len(stored.Placement.Tags) > 0:
+		case stored.home != "":
 			modes[id.Log] = configs.ModeMultiMaster
 		}
 	}
 	return modes
+}
+
+// storedLayout has the number of a log's copies, and the broker to which it is pinned, if any.
+type storedLayout struct {
+	copies int
+	home   string
+}
+
+// storedLayouts returns the layouts of the logs, in the engine or in the streams of an earlier release.
+func storedLayouts(data string) map[geo.CommitLog]storedLayout {
+	all := map[geo.CommitLog]storedLayout{}
+	if upgrade.InEngine(data) {
+		definitions, _ := logstore.Definitions(data) // otherwise there is no evidence
+		for id, stored := range definitions {
+			all[id] = storedLayout{stored.Replicas, streams.HomeOf(stored.Placement)}
+		}
+		return all
+	}
+	for _, store := range datadir.AppStreams(data) {
+		if id, err := geo.ParseCommitLog(store.Name()); err == nil {
+			stored := store.Configuration()
+			all[id] = storedLayout{stored.Replicas, streams.HomeOf(stored.Placement)}
+		}
+	}
+	return all
 }
 
 func exists(path string) bool {

@@ -2,7 +2,7 @@
 //
 // A node calls [Check] before it changes any file, and [Save] once its broker runs and after each reload. Save writes the file "topology". If that is
 // missing or corrupt, as in the directories of earlier releases, Check infers the previous settings from other files. A
-// directory without streams accepts any configuration.
+// directory without logs or streams accepts any configuration.
 package topology
 
 import (
@@ -12,8 +12,11 @@ import (
 	"fmt"
 	"path/filepath"
 	"slices"
+	"strings"
 
+	"geomq/broker"
 	"geomq/broker/server/datadir"
+	"geomq/broker/upgrade"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
@@ -33,6 +36,10 @@ const (
 )
 
 var kindNames = map[kind]string{single: "a single broker", masterSlave: "a master or slave", cluster: "a broker of a cluster"}
+
+// engineSuffix follows the stored kind of a directory whose logs are in the storage engine. Releases up to 0.5.0 refuse an unknown
+// kind. They would otherwise find no logs, and begin them again at offset 1.
+const engineSuffix = ", format 6"
 
 // record has the settings with which a node has run.
 type record struct {
@@ -72,7 +79,11 @@ func path(cfg *configs.Config) string { return filepath.Join(cfg.Data, "topology
 
 // Save records cfg in its data directory.
 func Save(cfg *configs.Config) error {
-	body, err := json.Marshal(recordOf(cfg))
+	r := recordOf(cfg)
+	if broker.UsesEngine {
+		r.Kind += engineSuffix
+	}
+	body, err := json.Marshal(r)
 	if err != nil {
 		return err
 	}
@@ -99,12 +110,18 @@ func load(cfg *configs.Config) (r record, err error) {
 
 // Check returns an error that wraps ErrUnsafe if cfg must not be applied to its data directory. It changes no file.
 func Check(cfg *configs.Config) error {
-	if !datadir.HasStreams(cfg.Data) {
+	inEngine := upgrade.InEngine(cfg.Data)
+	if !inEngine && !datadir.HasStreams(cfg.Data) {
 		return nil
 	}
 	before, err := load(cfg)
 	if err != nil {
 		return fmt.Errorf("read the node's topology: %w", err)
+	}
+	stored, isConverted := strings.CutSuffix(string(before.Kind), engineSuffix)
+	before.Kind = kind(stored)
+	if (inEngine || isConverted) && !broker.UsesEngine {
+		return fmt.Errorf("%s was left untouched, because a later release has written it; run that release, or restore a backup into an empty directory", cfg.Data)
 	}
 	if reason := before.refusal(cfg); reason != "" {
 		return fmt.Errorf("%w of %s, so %s was left untouched: %s", ErrUnsafe, cfg.Node, cfg.Data, reason)

@@ -1,0 +1,220 @@
+package filestore
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"syscall"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/minio/highwayhash"
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+)
+
+// A block file is a sequence of records, with little-endian integers:
+//
+//	length:4 sequence:8 time:8 subject length:2 subject [header length:4 header] body checksum:8
+//
+// A compressed file has the prefix "cmp", and an S2 stream of everything but the last checksum, which follows it.
+const (
+	recordStart  = 22
+	checksumSize = 8
+	minRecord    = recordStart + checksumSize
+
+	hasHeader     = 1 << 31 // in the length
+	skippedFlag   = 1 << 63 // in the sequence: it has no message
+	tombstoneFlag = 1 << 62 // in the sequence: its message, in this file or an earlier one, is deleted
+
+	compressedStart = "cmp\x01"
+	// sectorSize is the smallest sector. A kill or a full disk interrupts a write only at a multiple of it.
+	sectorSize = 512
+)
+
+var le = binary.LittleEndian
+
+// record is a message, a skipped sequence or a tombstone. One with the offset 0 is padding, with which geomq replaced corrupt bytes.
+type record struct {
+	entry.Entry
+	flags uint64
+	// unreadable counts the bytes between the previous record and this one.
+	unreadable int
+}
+
+func (r *record) isMessage() bool { return r.flags == 0 && r.Offset > 0 }
+
+// block is the content of a block file.
+type block struct {
+	hash *highwayhash.Digest64
+	sum  [checksumSize]byte
+	data []byte // decompressed
+
+	fileSize int
+	// corruptTail is set if the file ends with unreadable bytes. torn is set instead if they are the beginning of a record.
+	corruptTail, torn bool
+}
+
+// newHash returns the server's checksum function for a key.
+func newHash(key string) *highwayhash.Digest64 {
+	sum := sha256.Sum256([]byte(key))
+	hash, _ := highwayhash.NewDigest64(sum[:]) // fails only for another key length
+	return hash
+}
+
+func readBlock(path, stream string, number uint32) (*block, error) {
+	data, err := readFile(path)
+	if err != nil {
+		return nil, err
+	}
+	b := &block{hash: newHash(fmt.Sprintf("%s-%d", stream, number)), fileSize: len(data)}
+	b.data, b.corruptTail = decompress(data)
+	return b, nil
+}
+
+// records yields the records that have a valid checksum. They alias the block. It sets corruptTail and torn when it reaches the end.
+func (b *block) records(yield func(*record) bool) {
+	var last geo.Offset // of the last message
+	var r record
+	end := 0 // of the last record
+	for at := 0; at+minRecord <= len(b.data); {
+		length := 0
+		if at == end || isPlausible(b.data[at:], last) {
+			length = b.decode(b.data[at:], &r)
+		}
+		if length == 0 {
+			at++
+			continue
+		}
+		r.unreadable = at - end
+		if r.isMessage() {
+			last = max(last, r.Offset)
+		}
+		at += length
+		end = at
+		if !yield(&r) {
+			return
+		}
+	}
+	switch rest := b.data[end:]; {
+	case len(rest) == 0:
+	case len(rest) < minRecord, lengthOf(rest) > len(rest) && isPlausible(rest, last):
+		b.torn = true
+	default:
+		b.corruptTail = true
+	}
+}
+
+func lengthOf(record []byte) int { return int(le.Uint32(record) &^ hasHeader) }
+
+// isPlausible reports whether data may begin with a record that follows the message last. It rejects nearly all other bytes, so that
+// a search computes few checksums.
+func isPlausible(data []byte, last geo.Offset) bool {
+	const (
+		maxLength = 64 << 20 // the server's limit for max_payload
+		maxSkip   = 1 << 48
+	)
+	length := lengthOf(data)
+	sequence := le.Uint64(data[4:])
+	isLater := sequence > uint64(last) // flags make it so
+	return length >= minRecord && length <= maxLength && isLater && sequence&^(skippedFlag|tombstoneFlag) <= uint64(last)+maxSkip
+}
+
+// decode returns the length of the record with which data begins, or 0 if that is invalid.
+func (b *block) decode(data []byte, r *record) int {
+	length := lengthOf(data)
+	if length < minRecord || length > len(data) {
+		return 0
+	}
+	sequence := le.Uint64(data[4:])
+	r.flags = sequence & (skippedFlag | tombstoneFlag)
+	r.Offset = geo.Offset(sequence &^ r.flags)
+	r.Time = int64(le.Uint64(data[12:]))
+	rest := data[recordStart : length-checksumSize]
+	size := int(le.Uint16(data[20:]))
+	if size > len(rest) {
+		return 0
+	}
+	r.Subject, rest = rest[:size], rest[size:]
+	r.Header = nil
+	if le.Uint32(data)&hasHeader != 0 {
+		if len(rest) < 4 || uint64(le.Uint32(rest)) > uint64(len(rest)-4) {
+			return 0
+		}
+		size = 4 + int(le.Uint32(rest))
+		if size > 4 {
+			r.Header = rest[4:size]
+		}
+		rest = rest[size:]
+	}
+	r.Body = rest
+
+	b.hash.Reset()
+	for _, field := range [...][]byte{data[4:20], r.Subject, r.Header, r.Body} {
+		b.hash.Write(field)
+	}
+	if !bytes.Equal(b.hash.Sum(b.sum[:0]), data[length-checksumSize:length]) {
+		return 0
+	}
+	return length
+}
+
+// decompress returns the content of a file, as far as it can be decompressed.
+func decompress(data []byte) (content []byte, failed bool) {
+	if !bytes.HasPrefix(data, []byte(compressedStart)) {
+		return data, false
+	}
+	var info server.CompressionInfo
+	start, err := info.UnmarshalMetadata(data)
+	end := len(data) - checksumSize
+	if err != nil || start == 0 || start > end {
+		return nil, true
+	}
+	out := bytes.NewBuffer(make([]byte, 0, min(info.OriginalSize, 16<<20)+bytes.MinRead))
+	if _, err := out.ReadFrom(s2.NewReader(bytes.NewReader(data[start:end]))); err != nil {
+		return out.Bytes(), true
+	}
+	return append(out.Bytes(), data[end:]...), false
+}
+
+// readFile is like os.ReadFile, but returns zeros for the pages that the disk cannot read. If there are many, the disk as a whole is
+// failing or was disconnected, and it returns the error.
+func readFile(path string) ([]byte, error) {
+	const (
+		pageSize    = 4 << 10
+		maxBadPages = 16
+	)
+	data, err := os.ReadFile(path)
+	if !errors.Is(err, syscall.EIO) {
+		return data, err
+	}
+	file, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer file.Close()
+	size, err := file.Seek(0, io.SeekEnd)
+	if err != nil {
+		return nil, err
+	}
+	data = make([]byte, size)
+	bad := 0
+	for at := 0; at < len(data); at += pageSize {
+		page := data[at:min(at+pageSize, len(data))]
+		_, err := file.ReadAt(page, int64(at))
+		if err == nil {
+			continue
+		}
+		bad++
+		if !errors.Is(err, syscall.EIO) || bad > maxBadPages || bad*pageSize >= len(data) {
+			return nil, err
+		}
+		clear(page)
+	}
+	return data, nil
+}

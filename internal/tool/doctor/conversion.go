@@ -1,0 +1,26 @@
+package doctor
+
+import (
+	"errors"
+	"io/fs"
+
+	"geomq/broker"
+	"geomq/broker/upgrade"
+)
+
+// conversion reports a data directory that the next start will convert, or cannot use.
+func (chk *checker) conversion() {
+	if !broker.UsesEngine {
+		return
+	}
+	data := chk.Node.Data
+	pending, err := upgrade.Pending(data)
+	switch {
+	case errors.Is(err, fs.ErrPermission): // existingDir has reported that
+	case err != nil:
+		chk.add("data", Problem, "%v", err)
+	case pending:
+		chk.add("data", Notice, "%s has %d MiB of logs of an earlier release; the node converts them before it serves clients, and meanwhile needs up to "+
+			"as much free space again, and a cluster needs all its brokers on this release", data, upgrade.OldBytes(data)>>20)
+	}
+}
