@@ -95,6 +95,9 @@ func (r *groupRegion) reopen(n int, node *testNode) (cfgs []Config) {
 
 func (r *groupRegion) awaitNoJetStreamConsumer() {
 	r.t.Helper()
+	if UsesEngine {
+		return
+	}
 	testkit.Await(r.t, time.Minute, func(ctx context.Context) error {
 		var page server.JSApiConsumerNamesResponse
 		if err := r.brokers[0].api.Read(ctx, "CONSUMER.NAMES."+orders.Stream(), nil, &page); err != nil || len(page.Consumers) > 0 {
@@ -209,6 +212,7 @@ func forBothTopologies(t *testing.T, test func(t *testing.T, clustered bool)) {
 }
 
 func TestImportKeepsMembersAndPendingMessages(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	forBothTopologies(t, func(t *testing.T, clustered bool) {
 		r := openUnimportedRegion(t, clustered)
 		member := r.rawMember(groupConfig(importedMarks))
@@ -242,6 +246,7 @@ func TestImportKeepsMembersAndPendingMessages(t *testing.T) {
 
 // The member acknowledges a message every millisecond, from before the import until after it.
 func TestImportKeepsConcurrentAcknowledgements(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	forBothTopologies(t, func(t *testing.T, clustered bool) {
 		const count = 500
 		r := openUnimportedRegion(t, clustered)
@@ -265,6 +270,7 @@ func TestImportKeepsConcurrentAcknowledgements(t *testing.T) {
 
 // After each step of an import, the member acknowledges another message. The server then stops without notice to the cursors.
 func TestInterruptedImportLosesNothing(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	steps := []string{"pause", "read", "store", "delete"}
 	for last, step := range steps {
@@ -312,6 +318,7 @@ func TestInterruptedImportLosesNothing(t *testing.T) {
 
 // An earlier release may have run on the data in between. The broker without a node shows the time before the import.
 func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	r.publish(1, 2, 3)
@@ -335,6 +342,7 @@ func TestJetStreamConsumerReplacesStaleCursor(t *testing.T) {
 
 // If the group's worker took the consumer for absent, it would create a second one, or consider a deletion complete.
 func TestOperationsWaitForTheImport(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	r := openUnimportedRegion(t, false)
 	ctx := deadline(t)
@@ -360,6 +368,7 @@ func TestOperationsWaitForTheImport(t *testing.T) {
 
 // Another region may have taken over the group's work. The member pulls without a pause, from before the brokers start.
 func TestUnimportedGroupDeliversNothingAfterAStart(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	forBothTopologies(t, func(t *testing.T, clustered bool) {
 		r := openUnimportedRegion(t, clustered)
 		r.publish(1)
@@ -387,6 +396,7 @@ func TestUnimportedGroupDeliversNothingAfterAStart(t *testing.T) {
 
 // The stream that stores cursors cannot be created before the cluster has seen all three brokers since its start.
 func TestGroupsWaitForTheStreamOfCursors(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	r := openUnimportedRegion(t, true)
 	r.publish(1, 2)
@@ -407,6 +417,7 @@ func TestGroupsWaitForTheStreamOfCursors(t *testing.T) {
 
 // A power failure may leave a JetStream consumer's state file empty, truncated or zeroed.
 func TestCorruptConsumerStateIsReset(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	for _, torn := range []string{"", "\x00\x00\x00\x00\x00\x00\x00\x00", "\x16\x02\x05"} {
 		r := openUnimportedRegion(t, false)
@@ -424,6 +435,7 @@ func TestCorruptConsumerStateIsReset(t *testing.T) {
 
 // Each consumer has received the offsets 1 to 3, and has acknowledged 2. All brokers then stop, as for an upgrade.
 func TestImportKeepsClientsConsumers(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	forBothTopologies(t, func(t *testing.T, clustered bool) {
 		cases := map[string]struct {
 			edit    func(*server.ConsumerConfig)
@@ -493,6 +505,7 @@ func TestImportKeepsClientsConsumers(t *testing.T) {
 // The consumer is younger than the messages that it has yet to deliver if it was restored from a backup. Its deliver policy must not be
 // applied again, because that would skip offset 3.
 func TestImportDoesNotRepeatTheDeliverPolicy(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	from := openLogRegion(t, false, &testNode{})
 	from.publish(1, 2)
@@ -558,6 +571,7 @@ func TestRestoreKeepsClientsCursors(t *testing.T) {
 
 // 0.5.0 paused the consumer while the team could not read the log. The team has regained that right.
 func TestImportKeepsConsumerOfTeam(t *testing.T) {
+	skipOnEngine(t, "JetStream consumers on a running log")
 	t.Parallel()
 	cfg := testConfig(t, "us-east")
 	cfg.Users = teamed(t, shop)

@@ -3,6 +3,26 @@
 //	go upgrade.NewConsumerImport(name, api, manager, log).Run(ctx) // at every broker
 //	go upgrade.MoveSeals(ctx, seals)                               // at every broker of a cluster
 //
+// # Conversion
+//
+// A broker with the storage engine converts a data directory of any earlier format before it starts its server:
+//
+//	if pending, _ := upgrade.Pending(data); pending {
+//		err = upgrade.Convert(ctx, cfg, host)
+//	}
+//	err = upgrade.RemoveFiles(data)
+//	// start JetStream
+//	err = upgrade.Finish(ctx, data, api)
+//
+// Each broker reads its own files with package filestore. The brokers exchange what they have found, and each imports the streams
+// of which it has the best copy. The others fill in its damage, and what no copy has stays damage. Consumers become cursors.
+// Clients' own streams stay with JetStream.
+//
+// The old streams are removed only after all brokers have imported and verified theirs. Until a broker is prepared for that, the
+// earlier release can run in its directory again. directory.go has the states of a directory, and rounds.go those of a region.
+//
+// The rest of this comment is about a broker without the storage engine.
+//
 // # Formats
 //
 //	Format  Releases        ConsumerImport                              MoveSeals

@@ -70,6 +70,7 @@ func (v *inventory) add(ctx context.Context, cfg *Config, dir datadir.Store, met
 	case errors.Is(err, filestore.ErrCorrupt) && notLog != nil: // nothing in it matters
 		c.Config = logstore.AuxiliaryConfig(c.Name)
 	case errors.Is(err, filestore.ErrCorrupt): // it has the epochs
+		c.Config = logstore.AuxiliaryConfig(c.Name) // an empty one cannot be encoded
 		c.Problem = fmt.Sprintf("%v on %s; restore that file from a backup, or move %s away to have the log fetched from the other regions", err, cfg.Broker, dir)
 	case err != nil:
 		return err

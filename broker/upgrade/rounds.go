@@ -90,7 +90,10 @@ func (r *rounds) write(ctx context.Context, records ...record) error {
 	var values [][]byte
 	for _, next := range records {
 		next.Broker = r.cfg.Broker
-		text, _ := json.Marshal(&next) // it is plain data
+		text, err := json.Marshal(&next)
+		if err != nil {
+			return err
+		}
 		keys = append(keys, rand.Text())
 		values = append(values, text)
 	}

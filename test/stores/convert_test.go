@@ -1,0 +1,97 @@
+//go:build slow && stores && engine
+
+package stores
+
+import (
+	"context"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+	"geomq/internal/tool/lab"
+)
+
+// Unlike the other tests, these know where a data directory has its streams.
+
+func (d *deployment) dataOf(n *node) string { return filepath.Join(d.variables["data"], n.name) }
+
+func (d *deployment) launch(n *node, binary string) {
+	n.process = testkit.StartCommand(d.t, exec.Command(binary, "server", "-c", n.config))
+}
+
+func (d *deployment) awaitOutput(n *node, text string) {
+	d.t.Helper()
+	must.WaitFor(d.t, *waitLimit, n.name+" logs "+text, func() bool { return strings.Contains(n.process.Output(), text) })
+}
+
+func TestSlowConversionSurvivesKills(t *testing.T) {
+	t.Parallel()
+	for _, fixture := range []string{"e6413840-single-stopped", "e6413840-cluster-stopped"} {
+		t.Run(fixture, func(t *testing.T) {
+			t.Parallel()
+			random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
+			d := unpackFixture(t, fixture)
+			nodes := d.nodesOf(east)
+			for range 4 {
+				if _, err := os.Stat(filepath.Join(d.dataOf(nodes[0]), "jetstream", "CONVERTED")); err == nil {
+					break // it is prepared, and may not import again
+				}
+				for _, n := range nodes {
+					d.launch(n, d.binary)
+				}
+				must.WaitFor(t, *waitLimit, "the import", func() bool {
+					output := nodes[0].process.Output()
+					return strings.Contains(output, "converting the logs") || strings.Contains(output, "node is up")
+				})
+				time.Sleep(time.Duration(random.IntN(300*len(nodes))) * time.Millisecond)
+				d.end(east, (*lab.Process).Kill)
+			}
+			d.start(regions...)
+			loadContents(t, fixture).check(d)
+
+			d.end(east, (*lab.Process).Interrupt)
+			out, err := exec.CommandContext(t.Context(), testkit.Released(t, "e6413840"), "server", "-c", nodes[0].config).CombinedOutput()
+			if !strings.Contains(string(out), "was left untouched") {
+				t.Errorf("0.5.0 has not refused the directory: %v\n%s", err, out)
+			}
+		})
+	}
+}
+
+// One broker starts beside those of 0.5.0. Then all are upgraded, but each has lost something: some bytes, or its disk.
+func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
+	t.Parallel()
+	const fixture = "e6413840-cluster-stopped"
+	d := unpackFixture(t, fixture)
+	nodes := d.nodesOf(east)
+	previous := testkit.Released(t, "e6413840")
+	d.launch(nodes[0], d.binary)
+	d.launch(nodes[1], previous)
+	d.awaitOutput(nodes[0], "stop all its brokers, and start them with this release")
+	nodes[0].process.Interrupt()
+	nodes[1].process.Interrupt()
+
+	for i, n := range nodes[:2] {
+		blocks := must.Get(filepath.Glob(filepath.Join(d.dataOf(n), "jetstream", "APP", "streams", "EVENTS@all", "msgs", "*.blk")))(t)
+		file := must.Get(os.OpenFile(blocks[0], os.O_WRONLY, 0))(t)
+		must.Get(file.WriteAt(make([]byte, 100), int64(2000+3000*i)))(t)
+		must.NoError(t, file.Close())
+	}
+	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2])))
+	d.start(regions...)
+	want := loadContents(t, fixture)
+	for _, s := range want.Streams {
+		if strings.HasPrefix(s.Name, "EVENTS") || strings.HasPrefix(s.Name, "ORDERS") {
+			d.await(s.Name, func(ctx context.Context) error { return s.check(ctx, d.client(s.Regions[0], "")) })
+		}
+	}
+	if !strings.Contains(nodes[0].process.Output(), "a stream of the earlier release is damaged") {
+		t.Error("the damage was not reported")
+	}
+}
