@@ -12,6 +12,7 @@ import (
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
+	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
@@ -115,9 +116,9 @@ func (s *Store) brokers() []string {
 	return s.cfg.Roster.Brokers()
 }
 
-func (s *Store) brokersOf(shard string) []string {
+func (s *Store) brokersOf(name string) []string {
 	if e := s.engine.Load(); e != nil {
-		return e.Placements()[shard]
+		return e.Placements()[name]
 	}
 	return nil
 }
@@ -147,32 +148,31 @@ func (s *Store) enforcePlacements(ctx context.Context, e *engine.Engine) {
 	task := sys.Task{Name: "move logs to the brokers that should store them"}
 	for sys.Tick(ctx, placementInterval) {
 		var errs []error
-		for _, id := range e.Parts() {
-			errs = append(errs, s.enforcePlacement(ctx, e, id))
+		for _, info := range e.Copies() {
+			if _, _, due := s.misplaced(e, &info); !due {
+				continue
+			}
+			current, _ := e.LedState(info.ID) // the definition may have changed during the previous move
+			if id, p, due := s.misplaced(e, &current.Info); due {
+				errs = append(errs, jsapi.IgnoreNoStream(classify(ctx, e.Move(ctx, id, p))))
+			}
 		}
 		task.Report(ctx, errors.Join(errs...))
 	}
 }
 
-func (s *Store) enforcePlacement(ctx context.Context, e *engine.Engine, id geo.CommitLog) error {
-	state, leads := e.LedState(id)
-	if !leads || !isLog(&state.Info) {
-		return nil
+// misplaced returns the part that has to move next for a log that this broker leads, which is the log or its seals, or false.
+func (s *Store) misplaced(e *engine.Engine, info *shard.Info) (geo.CommitLog, engine.Placement, bool) {
+	definition, err := s.definitions.of(info)
+	if err != nil || !e.Leads(info.ID) {
+		return geo.CommitLog{}, engine.Placement{}, false
 	}
-	definition, err := s.definitions.of(&state.Info)
-	if err != nil {
-		return err
+	p := s.placementOf(info.ID, definition)
+	if !e.IsPlaced(info.ID, p) {
+		return info.ID, p, p.Copies <= len(s.brokers()) // otherwise the status reports that brokers are missing
 	}
-	p := s.placementOf(id, definition)
-	seals := sealsPlacement(engine.Placement{Copies: p.Copies, Broker: s.cfg.Name})
-	switch {
-	case p.Copies > len(s.brokers()): // the status reports that brokers are missing
-	case !e.IsPlaced(id, p):
-		err = e.Move(ctx, id, p)
-	case !e.IsPlaced(sealsOf(id), seals):
-		err = e.Move(ctx, sealsOf(id), seals)
-	}
-	return jsapi.IgnoreNoStream(classify(ctx, err))
+	p.Broker = s.cfg.Name
+	return sealsOf(info.ID), sealsPlacement(p), !e.IsPlaced(sealsOf(info.ID), sealsPlacement(p))
 }
 
 // Evacuate moves this broker's single copies to the other brokers, and begins to move its shards. A shard that is on all brokers

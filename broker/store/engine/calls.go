@@ -50,10 +50,10 @@ type call struct {
 	Op    operation
 	Shard string
 	// Fence, if not 0, must be the leader's.
-	Fence   uint64    `json:",omitzero"`
-	Request Request   `json:",omitzero"`
-	Query   Query     `json:",omitzero"`
-	Move    *moveCall `json:",omitzero"`
+	Fence   uint64   `json:",omitzero"`
+	Request Request  `json:",omitzero"`
+	Query   Query    `json:",omitzero"`
+	Move    moveCall `json:",omitzero"`
 
 	// Successor is the broker to hand over to, or "" for any. Topics and Subject are the arguments of blockProducers.
 	Successor string     `json:",omitzero"`
@@ -178,7 +178,7 @@ func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 	case opRead:
 		return t.read(ctx, &c.Query)
 	case opInspect:
-		return t.inspect(ctx, c.Request.Part, c.Move)
+		return t.inspect(ctx, c.Request.Part, &c.Move)
 	case opMove:
 		return reply{}, t.move(ctx, c)
 	case opChange, opCreate, opRemove, opList:

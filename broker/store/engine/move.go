@@ -209,7 +209,7 @@ func (m *mover) isUndecided(d *directory) bool {
 }
 
 func (m *mover) mark(ctx context.Context) error {
-	return m.prepare(ctx, m.source, &moveCall{Step: stepMark, ID: m.id})
+	return m.prepare(ctx, m.source, moveCall{Step: stepMark, ID: m.id})
 }
 
 func (m *mover) createCopy(ctx context.Context) error {
@@ -217,11 +217,11 @@ func (m *mover) createCopy(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return m.prepare(ctx, m.target, &moveCall{Step: stepCreate, ID: m.id, Source: &source.Info})
+	return m.prepare(ctx, m.target, moveCall{Step: stepCreate, ID: m.id, Source: &source.Info})
 }
 
 // prepare executes one half of step 2.
-func (m *mover) prepare(ctx context.Context, name string, c *moveCall) error {
+func (m *mover) prepare(ctx context.Context, name string, c moveCall) error {
 	return m.repeat(ctx, func(ctx context.Context, d *directory) error {
 		if !m.isUndecided(d) {
 			return errMoveEnded
@@ -241,7 +241,7 @@ func (m *mover) decide(ctx context.Context) error {
 }
 
 // fencedStep has a shard execute a step, provided that the part's records are as in d. A shard that is lost has no part.
-func (e *Engine) fencedStep(ctx context.Context, d *directory, id geo.CommitLog, name string, c *moveCall) error {
+func (e *Engine) fencedStep(ctx context.Context, d *directory, id geo.CommitLog, name string, c moveCall) error {
 	if name == "" || d.isLostShard(name) {
 		return ErrNoPart
 	}
@@ -334,7 +334,7 @@ func (t *term) recordLostMoves(ctx context.Context) {
 func (e *Engine) isRunning(ctx context.Context, r moveRecord) bool {
 	ctx, cancel := context.WithTimeout(ctx, responseTimeout)
 	defer cancel()
-	_, err := e.ask(ctx, r.Mover, &call{Op: opRuns, Move: &moveCall{ID: r.ID}})
+	_, err := e.ask(ctx, r.Mover, &call{Op: opRuns, Move: moveCall{ID: r.ID}})
 	return err == nil
 }
 
@@ -351,7 +351,7 @@ func (e *Engine) abortMove(ctx context.Context, d *directory, id geo.CommitLog) 
 // settle executes steps 7 to 9.
 func (e *Engine) settle(ctx context.Context, d *directory, id geo.CommitLog, r moveRecord) error {
 	chosen := d.info.Metadata[partKey(id)]
-	err := e.fencedStep(ctx, d, id, chosen, &moveCall{Step: stepOpen, Unclean: r.Unclean})
+	err := e.fencedStep(ctx, d, id, chosen, moveCall{Step: stepOpen, Unclean: r.Unclean})
 	isOpen := err == nil
 	switch {
 	case errors.Is(err, ErrNoPart) && chosen != r.Shards[0]:
@@ -364,7 +364,7 @@ func (e *Engine) settle(ctx context.Context, d *directory, id geo.CommitLog, r m
 		if name == chosen && isOpen {
 			continue
 		}
-		if err := e.fencedStep(ctx, d, id, name, &moveCall{Step: stepDiscard}); err != nil && !errors.Is(err, ErrNoPart) {
+		if err := e.fencedStep(ctx, d, id, name, moveCall{Step: stepDiscard}); err != nil && !errors.Is(err, ErrNoPart) {
 			return err
 		}
 	}

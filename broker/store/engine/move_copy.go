@@ -176,7 +176,7 @@ func (m *mover) restore(ctx context.Context, offsets geo.Range) error {
 // inspect reads one of the copies at its leader.
 func (m *mover) inspect(ctx context.Context, name string, q moveQuery) (*moveReply, error) {
 	var result reply
-	c := &call{Op: opInspect, Shard: name, Request: Request{Part: m.part}, Move: &moveCall{ID: m.id, Query: q}}
+	c := &call{Op: opInspect, Shard: name, Request: Request{Part: m.part}, Move: moveCall{ID: m.id, Query: q}}
 	err := m.repeat(ctx, func(ctx context.Context, _ *directory) (err error) {
 		result, err = m.engine.forward(ctx, c)
 		return err
@@ -188,7 +188,7 @@ func (m *mover) inspect(ctx context.Context, name string, q moveQuery) (*moveRep
 func (m *mover) write(ctx context.Context, name string, c moveCall) error {
 	c.ID = m.id
 	return m.repeat(ctx, func(ctx context.Context, _ *directory) error {
-		_, err := m.engine.forward(ctx, &call{Op: opMove, Shard: name, Request: Request{Part: m.part}, Move: &c})
+		_, err := m.engine.forward(ctx, &call{Op: opMove, Shard: name, Request: Request{Part: m.part}, Move: c})
 		return err
 	})
 }
@@ -200,7 +200,7 @@ func (m *mover) edit(ctx context.Context, r Request) error {
 	defer cancel()
 	r.Part = m.part
 	return m.engine.retry(ctx, func() error {
-		_, err := m.engine.forward(ctx, &call{Op: opMove, Shard: m.target, Request: r, Move: &moveCall{Step: stepCopy, ID: m.id}})
+		_, err := m.engine.forward(ctx, &call{Op: opMove, Shard: m.target, Request: r, Move: moveCall{Step: stepCopy, ID: m.id}})
 		return err
 	}, ErrUnavailable)
 }

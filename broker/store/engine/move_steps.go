@@ -40,8 +40,23 @@ type moveCall struct {
 	Unclean bool      `json:",omitzero"`
 	Query   moveQuery `json:",omitzero"`
 
-	// covered has the offsets of Chunks, once they have been verified.
+	// covered has the offsets of Chunks, and is set by validate.
 	covered geo.Range
+}
+
+// validate returns ErrInvalid for whatever the Writer or the state machine would not accept.
+func (m *moveCall) validate() (err error) {
+	if m.covered, err = commitlog.Covered(m.Chunks); err != nil {
+		return fmt.Errorf("%w: %v", ErrInvalid, err)
+	}
+	r := Request{Restore: m.IDs, Skip: m.First}
+	switch {
+	case m.Source != nil:
+		r.Config = &m.Source.Config
+	case m.Step == stepCreate:
+		return fmt.Errorf("%w: a copy needs a source", ErrInvalid)
+	}
+	return r.validateChanges()
 }
 
 // moveQuery asks for the fields of a moveReply with the same names. It has at most one of Chunks and Holes.
@@ -111,10 +126,7 @@ func (t *term) inspect(ctx context.Context, id geo.CommitLog, c *moveCall) (repl
 // move executes a step. Like a handover, closing a part drops no publish.
 func (t *term) move(ctx context.Context, c *call) (err error) {
 	e := t.replica.engine
-	m := c.Move
-	if m.covered, err = commitlog.Covered(m.Chunks); err != nil {
-		return fmt.Errorf("%w: %v", ErrInvalid, err)
-	}
+	m := &c.Move
 	execute := func(ctx context.Context) error {
 		_, err = t.write(ctx, c)
 		if err == nil && (m.Step == stepClose || m.Step == stepOpen) {
@@ -140,7 +152,7 @@ func (t *term) move(ctx context.Context, c *call) (err error) {
 
 // decideMove is like decide for a step of a move. tail is nil if the shard has no copy.
 func (t *term) decideMove(c *call, tail *shard.Tail) error {
-	m := c.Move
+	m := &c.Move
 	var state shard.Move
 	if tail != nil {
 		state = tail.Move()
@@ -182,7 +194,7 @@ func (t *term) decideMove(c *call, tail *shard.Tail) error {
 }
 
 func (t *term) decideCopy(c *call, tail *shard.Tail) error {
-	m := c.Move
+	m := &c.Move
 	switch {
 	case len(m.Chunks) > 0 && t.writer.Full():
 		return t.errFull()

@@ -217,6 +217,24 @@ func TestMoveKeepsDamageUnlessItIsRepairedMeanwhile(t *testing.T) {
 	c.wantContents(intact)
 }
 
+func TestDamagedReplicatedPartMovesOnlyAfterItsRepair(t *testing.T) {
+	c := startCluster(t, "a", "b", "c")
+	a := c.brokers["a"]
+	c.create(orders, Placement{Copies: 2, Brokers: []string{"b", "c"}})
+	c.change(Request{Config: &shard.Config{Raw: true}})
+	bodies := randomBodies(3, 1<<10)
+	c.publish(a, orders, bodies...)
+	c.awaitCopies(c.others("a"), orders, bodies)
+	intact := c.contents()
+	c.corrupt("b", bodies[1])
+	c.corrupt("c", bodies[1])
+
+	wantError(t, a.Move(c.ctx, orders, Placement{Copies: 1}), ErrDamaged)
+	c.change(Request{Restore: intact.Entries})
+	must.NoError(t, a.Move(c.ctx, orders, Placement{Copies: 1}))
+	c.wantContents(intact)
+}
+
 // retryingProducer publishes numbered messages one at a time, and retries each under its message ID.
 type retryingProducer struct {
 	conn   atomic.Pointer[nats.Conn]
@@ -361,7 +379,7 @@ func TestStalledMoverChangesNothing(t *testing.T) {
 		c.awaitSettled()
 		wantError(t, m.continueTo(afterAll), ErrConflict)
 		for _, step := range []moveStep{stepMark, stepClose} {
-			_, err = a.forward(c.ctx, &call{Op: opMove, Shard: m.source, Fence: fence, Request: Request{Part: orders}, Move: &moveCall{Step: step, ID: m.id}})
+			_, err = a.forward(c.ctx, &call{Op: opMove, Shard: m.source, Fence: fence, Request: Request{Part: orders}, Move: moveCall{Step: step, ID: m.id}})
 			wantError(t, err, ErrConflict)
 		}
 		c.wantContents(want)

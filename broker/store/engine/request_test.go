@@ -146,7 +146,7 @@ func FuzzCall(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var c call
-		if json.Unmarshal(data, &c) != nil || c.Request.validateChanges() != nil {
+		if json.Unmarshal(data, &c) != nil || c.Request.validateChanges() != nil || c.Move.validate() != nil {
 			return
 		}
 		solo := must.Get(shard.OpenSolo(shard.Options{Dir: soloDir, Logs: commitlog.Options{FS: vfstest.New(1)}}))(t)

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -202,7 +203,7 @@ func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.Comm
 
 // write executes a call under the Writer's lock, and waits for the commit. So does a refusal, because a deposed leader's may be wrong.
 func (t *term) write(ctx context.Context, c *call) (reply, error) {
-	if err := c.Request.validateChanges(); err != nil {
+	if err := cmp.Or(c.Request.validateChanges(), c.Move.validate()); err != nil {
 		return reply{}, err
 	}
 	if cfg := c.Request.Config; c.Op == opChange && cfg != nil && cfg.Fenced && !c.Request.NoWait {
