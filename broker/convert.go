@@ -31,7 +31,8 @@ func (b *Broker) convert(ctx context.Context) error {
 		err = upgrade.Convert(ctx, cfg, &conversionHost{b: b})
 		b.cfg.Copied = false // the conversion has started the store
 	}
-	if err == nil {
+	// A cluster would create the streams again, and try to fetch their messages, which delays their removal by 5 s each.
+	if err == nil && b.roster == nil {
 		err = upgrade.RemoveFiles(b.cfg.Data)
 	}
 	if err != nil {

@@ -26,7 +26,7 @@ import (
 //  2. When all logs of the region are imported, call Config.Prepare, and create the placeholder. Earlier releases now refuse the
 //     directory.
 //  3. When all brokers have done so, rename the file to "converted". From now on, the engine is authoritative.
-//  4. Remove the files of the old streams. In a cluster, start JetStream and remove their assignments.
+//  4. Remove the old streams: their files, or in a cluster first their assignments, for which JetStream has to run.
 //  5. Remove the placeholder and "converted". After a crash before that, the next start repeats step 4.
 const (
 	convertingFile = "converting"
@@ -126,7 +126,7 @@ func commit(data string) error {
 	return sys.Fsync(logstore.Dir(data))
 }
 
-// RemoveFiles removes the old streams of a converted data directory. Call it before a server with JetStream starts.
+// RemoveFiles removes the old streams of a converted data directory. A standalone broker calls it before its server starts.
 func RemoveFiles(data string) error {
 	if !exists(marker(data, convertedFile)) {
 		return nil
@@ -149,7 +149,7 @@ func RemoveFiles(data string) error {
 func spareOf(data, stream string) string { return filepath.Join(data, "stream-configurations", stream) }
 
 // Finish completes the conversion of a data directory, if there was one. Call it once JetStream responds and has a stream of the
-// broker, and before producers are admitted: a cluster's JetStream has created the old streams again, and they capture the topics.
+// broker, and before producers are admitted: a cluster's JetStream still has the old streams, and they capture the topics.
 func Finish(ctx context.Context, data string, api *jsapi.Client) error {
 	if !exists(marker(data, convertedFile)) {
 		return nil
