@@ -11,6 +11,8 @@
 // A [Placement] changes which brokers store a log and its seals, while producers and readers continue. Each call waits
 // until the copies are complete, and resumes an interrupted change.
 //
+// A [Roster] is the list of brokers that the storage engine needs.
+//
 // A [Membership] moves all copies away from a broker, and removes it from the cluster's quorums.
 //
 // [Isolation] protects logs while a broker starts. It hides subjects that clients of other brokers must not reach yet,
