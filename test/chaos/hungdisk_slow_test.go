@@ -42,7 +42,7 @@ func startStallLab(t *testing.T, o Options) stallLab {
 	l := stallLab{volumes: map[string]*volume{}}
 	configure := o.Configure
 	o.Configure = func(c *configs.Config) {
-		l.volumes[c.Data] = newVolume(t, c.Data)
+		l.volumes[c.Data] = newVolumeOfSize(t, c.Data, 2<<30) // with room for the ballast of five shards
 		fastFailback(c)
 		if configure != nil {
 			configure(c)

@@ -170,9 +170,8 @@ func (s *Store) restoreDefinition(ctx context.Context, id geo.CommitLog, text st
 			return err
 		}
 		return jsapi.ErrNotYet
-	case streams.HomeOf(saved.Placement) != s.cfg.Name:
-		return nil
-	case !s.Keeps(id) && slices.Contains(s.Names(), id): // it has moved to another broker
+	case s.Keeps(id): // the directory has it here
+	case streams.HomeOf(saved.Placement) != s.cfg.Name, slices.Contains(s.Names(), id):
 		return nil
 	}
 	if s.cfg.TailLost != nil {

@@ -29,6 +29,10 @@ type Gossip interface {
 // the leader cannot be determined, the previous answer stands.
 func (c ClusterRole) Writes(ctx context.Context, log *Log) bool {
 	leader, err := log.Store.Broker.Leader(ctx, log.ID)
+	if errors.Is(err, broker.ErrNoLog) && log.Pinned && log.IsOrigin() && log.Opened() {
+		// Its broker has lost its disk, and is about to create it again. A writer here would unfence it before its recovery.
+		return false
+	}
 	if errors.Is(err, broker.ErrNoLog) {
 		nodes := c.Gossip.Region(log.Region)
 		return len(nodes) > 0 && nodes[0].Name == c.Node
