@@ -172,7 +172,7 @@ func (m *mover) record(ctx context.Context, d *directory, p Placement) error {
 	source := d.shardOf(m.part)
 	switch recorded := d.moveOf(m.part); {
 	case d.isStandalone():
-		_, err := e.chooseShard(ctx, d, p)
+		_, err := e.chooseShard(ctx, d, m.part, p)
 		return err
 	case recorded.ID == m.id:
 		m.source = recorded.Shards[0]
@@ -185,7 +185,7 @@ func (m *mover) record(ctx context.Context, d *directory, p Placement) error {
 	case d.satisfies(source, p):
 		return e.changeDirectory(ctx, d, keysOf(m.part), nil)
 	}
-	target, err := e.chooseShard(ctx, d, p)
+	target, err := e.chooseShard(ctx, d, m.part, p)
 	if err != nil {
 		return err
 	}

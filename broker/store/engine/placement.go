@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"slices"
 	"strconv"
 	"strings"
@@ -68,7 +69,7 @@ func (e *Engine) create(ctx context.Context, d *directory, r Request, p Placemen
 	case d.moveOf(id).ID != 0: // an empty part must not take the place of a copy that was lost
 		return cmp.Or(e.changeDirectory(ctx, d, keys, nil), checkCopies(name, p))
 	case name == "":
-		if name, err = e.chooseShard(ctx, d, p); err != nil {
+		if name, err = e.chooseShard(ctx, d, id, p); err != nil {
 			return err
 		}
 	}
@@ -148,8 +149,9 @@ func (e *Engine) repeat(ctx context.Context, attempt func(*directory) error) err
 	return err
 }
 
-// chooseShard returns the shard for a new part. Of the replicated ones that have a leader, it prefers the one with the fewest parts.
-func (e *Engine) chooseShard(ctx context.Context, d *directory, p Placement) (string, error) {
+// chooseShard returns the shard for a new part. Of the replicated ones that have a leader, it prefers the one with the fewest parts,
+// except for the queues of a log.
+func (e *Engine) chooseShard(ctx context.Context, d *directory, id geo.CommitLog, p Placement) (string, error) {
 	broker := cmp.Or(p.Broker, e.cfg.Broker)
 	brokers := d.region
 	if d.isStandalone() {
@@ -171,9 +173,19 @@ func (e *Engine) chooseShard(ctx context.Context, d *directory, p Placement) (st
 	}
 
 	names, allUsed := d.shardsByLoad(p.Copies)
+	leader := d.leastLeading(d.region, p.Copies)
+	wantsNew := allUsed
+	if id.Queue != geo.SoleQueue {
+		leader = d.leaderOfQueue(id)
+		i := slices.IndexFunc(names, func(name string) bool { return d.leaders[name] == leader })
+		wantsNew = i < 0
+		if !wantsNew {
+			names = distinct(names[i:i+1], names)
+		}
+	}
 	var err error
-	if allUsed && len(names) < len(d.region) {
-		first := slices.Index(d.region, d.leastLeading(d.region, p.Copies))
+	if wantsNew && len(names) < len(d.region) {
+		first := slices.Index(d.region, leader)
 		err = e.addShard(ctx, d, slices.Concat(d.region[first:], d.region[:first])[:p.Copies])
 		if err == nil || errors.Is(err, errOutdated) {
 			return "", errOutdated
@@ -185,6 +197,13 @@ func (e *Engine) chooseShard(ctx context.Context, d *directory, p Placement) (st
 		}
 	}
 	return "", err
+}
+
+// leaderOfQueue assigns the queues of a log to the brokers in turn. They are created concurrently, so each would otherwise find the
+// same shard to have the fewest parts.
+func (d *directory) leaderOfQueue(id geo.CommitLog) string {
+	first := crc32.ChecksumIEEE([]byte(string(id.Log) + "@" + string(id.Origin)))
+	return d.region[(uint64(first)+uint64(id.Queue))%uint64(len(d.region))]
 }
 
 // shardsByLoad returns the shards with a number of copies, those with fewer parts first, and reports whether all have parts.

@@ -211,3 +211,26 @@ func TestLeadersAreSpreadOverTheBrokers(t *testing.T) {
 }
 
 func anyBroker(string) bool { return true }
+
+func TestQueuesThatAreCreatedTogetherAreSpreadEvenly(t *testing.T) {
+	c := startCluster(t, "a", "b", "c", "d")
+	queues := geo.Spread{Queues: 4}.CommitLogs("ORDERS", "east")
+	var calls sync.WaitGroup
+	for _, id := range queues {
+		calls.Go(func() {
+			if err := c.brokers["a"].Create(c.ctx, id, Placement{Copies: 2}, shard.Config{}); err != nil {
+				t.Error(err)
+			}
+		})
+	}
+	calls.Wait()
+	copies := map[string]int{}
+	for _, id := range queues {
+		for _, broker := range c.brokers["a"].Placements()[c.state(id).Shard] {
+			copies[broker]++
+		}
+	}
+	if want := map[string]int{"a": 2, "b": 2, "c": 2, "d": 2}; !maps.Equal(copies, want) {
+		t.Errorf("the brokers have %v copies", copies)
+	}
+}
