@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"path/filepath"
 	"sync/atomic"
 	"syscall"
 
@@ -15,20 +16,33 @@ import (
 // readable, but no later fsync makes it durable.
 var ErrSyncFailed = errors.New("the disk failed to sync written data")
 
-// IsSyncFailure reports whether the error of a file operation means that writeback has failed. A write that is refused, as on
-// a full disk, loses no earlier data.
+// IsSyncFailure reports whether the error of a file operation means that writeback has failed. A write that a local file system
+// refuses, as on a full disk, loses no earlier data. NFS also returns ENOSPC and EDQUOT for earlier writes that its server has
+// refused, and the next fsync then succeeds.
 func IsSyncFailure(err error) bool {
 	failed, ok := errors.AsType[*fs.PathError](err)
-	if !ok {
+	if !ok || errors.Is(failed, fs.ErrClosed) {
 		return false
 	}
 	switch failed.Op {
-	case "sync":
-		return !errors.Is(failed, fs.ErrClosed)
-	case "write", "close": // NFS reports the failure at the next of these calls
-		return errors.Is(failed, syscall.EIO)
+	case "sync", "close":
+		return true
+	case "write":
+		return errors.Is(failed, syscall.EIO) || mayBeOnNFS(failed.Path)
 	}
 	return false
+}
+
+// mayBeOnNFS reports whether a file is on NFS, or its file system does not respond. The file may have been removed since.
+func mayBeOnNFS(path string) bool {
+	for {
+		nfs, err := isNFS(path)
+		parent := filepath.Dir(path)
+		if !errors.Is(err, fs.ErrNotExist) || parent == path {
+			return nfs || err != nil
+		}
+		path = parent
+	}
 }
 
 // A Syncer syncs the files of a running server. The kernel reports a failed writeback only once, so a Syncer remembers it,
