@@ -223,7 +223,7 @@ var refusals = []struct {
 	{"one queue for all masters", oneLog + "  mode: multi-master\nbroker: {brokers: 3, routes: ['h:1']}\n", "logs[0].mode", 6, "but it has one", true},
 	{"async without nodes", oneLog + "  mode: async\n", "logs[0].mode", 6, "async needs broker.nodes", true},
 	{"another mode with nodes", oneLog + "  mode: single\n" + twoNodes, "logs[0].mode", 6, "single cannot be combined with broker.nodes", true},
-	{"too many queues with nodes", oneLog + "  queues: 63\n" + twoNodes, "logs", 3, "63 queues in total, the limit is 62", true},
+	{"too many queues with nodes", oneLog + numbered("- {name: L%[1]d, topics: [l%[1]d.>], queues: 64}\n", 250) + twoNodes, "logs", 3, "16001 queues in total, the limit is 16000", true},
 	{"nodes without this one", good + "broker: {nodes: [a, b]}\n", "broker.nodes", 3, `does not include this node, "us-east-1"`, true},
 	{"one node of several", good + "broker: {nodes: [us-east-1]}\n", "broker.nodes", 3, "lists only one node", true},
 	{"node twice", good + "broker: {nodes: [us-east-1, us-east-1]}\n", "broker.nodes[1]", 3, "a duplicate", true},

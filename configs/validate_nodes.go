@@ -10,7 +10,7 @@ import (
 const (
 	// maxNodes and maxAsyncQueues follow from the size of the election state.
 	maxNodes       = 7
-	maxAsyncQueues = 63
+	maxAsyncQueues = 16_000
 )
 
 // validateNodes checks the settings of a master-slave region.
@@ -55,18 +55,14 @@ func (c *Config) validateNodes(ps *Problems) {
 
 // validateAsyncQueues checks that the election state has room for the queues that the region writes.
 func (c *Config) validateAsyncQueues(ps *Problems) {
-	queues, limit := 0, maxAsyncQueues
+	queues := 0
 	for _, log := range c.Logs {
-		if !slices.Contains(log.Regions, c.Region) {
-			continue
-		}
-		queues += max(log.Queues, 1)
-		if log.Queues > 1 {
-			limit = maxAsyncQueues - 1 // the numbers of queues take the place of one queue
+		if slices.Contains(log.Regions, c.Region) {
+			queues += max(log.Queues, 1)
 		}
 	}
-	if queues > limit {
-		ps.add("logs", "have %d queues in total, the limit is %d in a region with broker.nodes; use fewer logs or queues", queues, limit)
+	if queues > maxAsyncQueues {
+		ps.add("logs", "have %d queues in total, the limit is %d in a region with broker.nodes; use fewer logs or queues", queues, maxAsyncQueues)
 	}
 }
 

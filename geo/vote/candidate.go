@@ -272,8 +272,9 @@ func (m *Machine) promised(c Record) bool {
 // plan emits the Opening, or restarts the claim if a holder knows a later epoch.
 func (m *Machine) plan(c Record) {
 	var plans []Plan
+	sources := m.sources(c.Term)
 	for _, log := range m.logs() {
-		p := planning{log: log, self: m.cfg.Self, epoch: c.Epoch, margin: m.cfg.Margin, sources: m.sources(c.Term, log), known: m.known[log]}
+		p := planning{log: log, self: m.cfg.Self, epoch: c.Epoch, margin: m.cfg.Margin, sources: sources[log], known: m.known[log]}
 		if slices.ContainsFunc(p.sources, func(s Source) bool { return s.Position.Epochs.Latest().Number >= c.Epoch }) {
 			m.backOff()
 			return
@@ -288,24 +289,27 @@ func (m *Machine) plan(c Record) {
 // it.
 func (m *Machine) logs() []string {
 	logs := slices.Clone(m.cfg.Logs)
+	configured := make(map[string]bool, len(logs))
+	for _, log := range logs {
+		configured[log] = true
+	}
 	for _, r := range m.knownPositions() {
-		if r.Note == "" && !slices.Contains(logs, r.Log) {
+		if r.Note == "" && !configured[r.Log] {
 			logs = append(logs, r.Log)
 		}
 	}
 	return logs
 }
 
-// sources returns the holders that promised a term, with their positions in a log.
-func (m *Machine) sources(t Term, log string) (sources []Source) {
+// sources returns the holders that promised a term, with their positions, by log.
+func (m *Machine) sources(t Term) map[string][]Source {
+	sources := map[string][]Source{}
 	for p, at := range m.peers {
 		if at.promise == nil || at.promise.Term != t {
 			continue
 		}
 		for _, r := range at.promise.Positions {
-			if r.Log == log {
-				sources = append(sources, Source{Peer: p, Position: r})
-			}
+			sources[r.Log] = append(sources[r.Log], Source{Peer: p, Position: r})
 		}
 	}
 	return sources

@@ -3,6 +3,7 @@ package vote
 import (
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 
 	"geomq/geo"
@@ -10,13 +11,16 @@ import (
 
 const (
 	format    = 1
-	maxRecord = 88 << 10
+	maxRecord = 24 << 20
 	maxName   = 160
 	maxVoters = 15
 	// MaxLogs is the number of logs that a target can have, including its note. A Ready or Raise with more is ignored.
-	MaxLogs = 64
+	MaxLogs = 1 << 14
 	// maxNote limits the encoded size of a note.
-	maxNote = 8 << 10
+	maxNote = 1 << 20
+	// LegacyMaxLogs and legacyMaxNote are the limits of release 0.5.0, which rejects larger records.
+	LegacyMaxLogs = 64
+	legacyMaxNote = 8 << 10
 	// MaxEpochs is the number of epochs that a Position holds. A returning holder is rebuilt if it has more epochs than
 	// that which no other peer has.
 	MaxEpochs = 6
@@ -121,7 +125,7 @@ func checkPositions(positions []Position) string {
 	if len(positions) > MaxLogs {
 		return fmt.Sprintf("it names %d logs, at most %d are allowed", len(positions), MaxLogs)
 	}
-	seen := map[string]bool{}
+	seen := make(map[string]bool, len(positions))
 	for _, p := range positions {
 		validLog := validName(p.Log) || p.Log == NoteLog
 		switch {
@@ -133,7 +137,7 @@ func checkPositions(positions []Position) string {
 			return fmt.Sprintf("the epochs of %s: %v", p.Log, p.Epochs.Validate())
 		case p.Offset >= maxNumber || p.Epochs.Latest().Number >= maxNumber || p.Epochs.Latest().First >= maxNumber:
 			return fmt.Sprintf("the position of %s is out of range", p.Log)
-		case (p.Log == NoteLog) != (p.Note != "") || !noteFits(p.Note):
+		case (p.Log == NoteLog) != (p.Note != "") || !p.Fits():
 			return fmt.Sprintf("the note %.40q is invalid or too long", p.Note)
 		}
 		seen[p.Log] = true
@@ -166,11 +170,20 @@ func validName(text string) bool {
 }
 
 // Fits reports whether the note is small enough to store. Check it before a Raise.
-func (p Position) Fits() bool { return noteFits(p.Note) }
+func (p Position) Fits() bool { return noteFits(p.Note, maxNote) }
 
-func noteFits(note string) bool {
+// FitsLegacy reports whether release 0.5.0 accepts a record or lease request with these positions.
+func FitsLegacy(positions []Position) bool {
+	tooLong := func(p Position) bool { return !noteFits(p.Note, legacyMaxNote) }
+	return len(positions) <= LegacyMaxLogs && !slices.ContainsFunc(positions, tooLong)
+}
+
+func noteFits(note string, limit int) bool {
+	if note == "" {
+		return true
+	}
 	text, err := json.Marshal(note)
-	return err == nil && len(text) <= maxNote
+	return err == nil && len(text) <= limit
 }
 
 // newest returns the last MaxEpochs epochs of table.

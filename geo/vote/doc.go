@@ -110,7 +110,8 @@
 // # Concurrency, failure and memory
 //
 // A Machine uses no clock, does no I/O, and is not safe for concurrent use. It never fails: invalid input is ignored.
-// It keeps three records per voter or holder, and the positions of up to 64 logs.
+// It keeps three records per voter or holder, and the positions of up to MaxLogs logs. A step takes about linear time in
+// their number.
 //
 // # Testing
 //

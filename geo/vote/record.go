@@ -89,6 +89,15 @@ type Position struct {
 	Note string `json:"note,omitempty"`
 }
 
+// ByLog indexes positions by their logs.
+func ByLog(positions []Position) map[string]Position {
+	index := make(map[string]Position, len(positions))
+	for _, p := range positions {
+		index[p.Log] = p
+	}
+	return index
+}
+
 // NoteLog is the Log of a Position that holds a note. It is not a valid log name, so it cannot collide with one.
 const NoteLog = "*"
 

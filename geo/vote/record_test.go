@@ -2,6 +2,7 @@ package vote
 
 import (
 	"errors"
+	"fmt"
 	"reflect"
 	"strings"
 	"testing"
@@ -92,7 +93,7 @@ func TestLargestRecordFits(t *testing.T) {
 			first := geo.Offset(maxNumber - 100 + 2*e)
 			table = append(table, geo.Epoch{Number: uint64(maxNumber - 100 + e), PrevEnd: first - 1, First: first, Generation: uint64(maxNumber - 100 + e), Queues: geo.MaxQueues, Sole: true})
 		}
-		r.Positions = append(r.Positions, Position{Log: strings.Repeat("L", maxName-2) + string(rune('A'+i/26)) + string(rune('A'+i%26)), Epochs: table, Offset: maxNumber - 1})
+		r.Positions = append(r.Positions, Position{Log: fmt.Sprintf("%0*d", maxName, i), Epochs: table, Offset: maxNumber - 1})
 	}
 	r.Positions = append(r.Positions, Position{Log: NoteLog, Epochs: geo.FirstEpochs(), Offset: maxNumber - 1, Note: strings.Repeat("<", maxNote/6-1)})
 	if b, err := r.Encode(); err != nil {

@@ -54,9 +54,10 @@ func (m *Machine) raise(positions []Position) {
 
 func (m *Machine) want(positions []Position) {
 	positions = slices.Clone(positions)
+	before := ByLog(m.wanted)
 	for i, p := range positions { // a greater scope must include all smaller ones
-		if at := slices.IndexFunc(m.wanted, func(w Position) bool { return w.Log == p.Log }); at >= 0 {
-			positions[i] = m.wanted[at].Merge(p)
+		if w, known := before[p.Log]; known {
+			positions[i] = w.Merge(p)
 		}
 	}
 	m.scope++

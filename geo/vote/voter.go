@@ -143,12 +143,15 @@ func (m *Machine) grant(e Requested) {
 
 // covers reports whether have includes all positions in asked.
 func covers(have, asked []Position) bool {
+	stored := ByLog(have)
 	return !slices.ContainsFunc(asked, func(a Position) bool {
-		return !slices.ContainsFunc(have, func(t Position) bool {
-			if a.Note != "" {
-				return t.Log == a.Log && t.compare(a) >= 0
-			}
-			return t.Log == a.Log && t.Offset >= a.Offset && t.Epochs.Latest().Number >= a.Epochs.Latest().Number
-		})
+		t, known := stored[a.Log]
+		switch {
+		case !known:
+			return true
+		case a.Note != "":
+			return t.compare(a) < 0
+		}
+		return t.Offset < a.Offset || t.Epochs.Latest().Number < a.Epochs.Latest().Number
 	})
 }

@@ -233,7 +233,7 @@ func (p *planner) prepareLog(ctx context.Context, log configs.Log) error {
 	if !slices.Contains(log.Regions, p.shared.Config.Region) || p.writes(log.Name) {
 		return nil
 	}
-	if why := p.shared.Role.Full(1); why != "" {
+	if why := p.shared.Role.Full(max(log.Queues, 1)); why != "" {
 		return fmt.Errorf("cannot start log %s: %s", log.Name, why)
 	}
 	if _, err := p.components.queues.Start(ctx); err != nil {

@@ -50,9 +50,10 @@ func (c *claim) maybeClaim() {
 	if c.since.IsZero() {
 		c.since = time.Now()
 	}
+	eligible := c.election.claimObstacle() == ""
 	c.mu.Lock()
 	override := c.override // the claim that carried it may have ended with an earlier lease
-	due := !c.claims && (override != nil || time.Since(c.since) >= c.delay())
+	due := !c.claims && (override != nil || (eligible && time.Since(c.since) >= c.delay()))
 	c.claims = c.claims || due
 	c.mu.Unlock()
 	if due {

@@ -19,6 +19,16 @@
 // the same form: all of the voter's records for the target, lease requests and grants. The next message replaces a lost
 // one. A witness, which holds no logs, needs no configuration, because the requests carry it.
 //
+// # Many logs
+//
+// Records and lease requests have a position for each log. Up to the limit of release 0.5.0, which is 64 positions, every
+// message carries them all. A larger state is replicated by deltas instead (transfer), so the traffic depends on the logs
+// that need offsets, and not on the idle ones. Each extension of the reservations still rewrites a voter's file.
+//
+// A voter of 0.5.0 rejects a large state, and the state never shrinks. So no log is added beyond that limit until all voters
+// have announced a later release. A node that starts with a larger configuration claims once a majority has, and the
+// others are excluded until they are upgraded.
+//
 // # Guarantees
 //
 //   - A master whose lease may have expired blocks producers immediately, on whichever goroutine notices first.

@@ -108,6 +108,9 @@ func (e *Election) begin() error {
 	e.machine = machine
 	e.writes = nil
 	e.deferred = nil
+	for _, p := range e.peers {
+		p.read = 0
+	}
 	if e.claim != nil {
 		e.step(*e.claim)
 		return nil
@@ -152,7 +155,10 @@ func (e *Election) Broadcast(ctx context.Context) {
 	var group sync.WaitGroup
 	defer group.Wait()
 	for _, p := range e.others() {
-		group.Go(func() { e.ask(ctx, p, time.Now()) })
+		group.Go(func() {
+			for e.ask(ctx, p, time.Now()) && e.transferOf(p).isBehind() {
+			}
+		})
 	}
 }
 
@@ -168,11 +174,23 @@ func (e *Election) Submit(event vote.Event) {
 	case vote.Frozen, vote.Ready, vote.Raise:
 		// The machine ignores these until the record of the previous stage is on disk, and the owner submits them once.
 		if len(e.writes) > 0 {
-			e.deferred = append(e.deferred, event)
+			e.deferEvent(event)
 			return
 		}
 	}
 	e.step(event)
+}
+
+// deferEvent queues an event until the pending records are on disk. A Raise names all logs, so it replaces the one before it.
+func (e *Election) deferEvent(event vote.Event) {
+	if last := len(e.deferred) - 1; last >= 0 {
+		_, wasRaise := e.deferred[last].(vote.Raise)
+		_, isRaise := event.(vote.Raise)
+		if wasRaise && isRaise {
+			e.deferred = e.deferred[:last]
+		}
+	}
+	e.deferred = append(e.deferred, event)
 }
 
 // step requires mu to be held.
@@ -183,6 +201,7 @@ func (e *Election) step(event vote.Event) {
 			e.writes = append(e.writes, a)
 		case vote.SendRequest:
 			e.peer(a.To).ask = &a.Request
+			e.peer(a.To).wanted = a.Request.Positions
 			e.peer(a.To).wake.Notify()
 		case vote.SendGrant:
 			e.peer(a.To).grant = &a.Grant
@@ -304,12 +323,14 @@ func (e *Election) AnnounceFinalEnds(ends []vote.Position) {
 	e.finalEnds = ends
 }
 
-// FinalEnds returns the ends that other parties have announced since this one started.
-func (e *Election) FinalEnds() (ends []vote.Position) {
+// FinalEnds returns the ends of a log that other parties have announced since this one started.
+func (e *Election) FinalEnds(log string) (ends []vote.Position) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	for _, p := range e.peers {
-		ends = append(ends, p.finalEnds...)
+		if end, announced := p.finalEnds[log]; announced {
+			ends = append(ends, end)
+		}
 	}
 	return ends
 }

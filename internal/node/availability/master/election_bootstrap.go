@@ -1,8 +1,6 @@
 package master
 
 import (
-	"maps"
-
 	"geomq/geo/vote"
 )
 
@@ -45,16 +43,16 @@ func (e *Election) bootstrap() error {
 			}
 		}
 	}
-	last := maps.Clone(e.memory.last)
+	var records []vote.Record
 	if forgotten.Term.N > 0 {
 		// Vote in a term that this party never claimed, so that the vote counts for no candidate.
 		forgotten.Term = vote.Term{N: forgotten.Term.N + 1, Candidate: e.cfg.Self}
 		for _, reach := range known {
 			forgotten.Positions = append(forgotten.Positions, reach)
 		}
-		last[vote.KindVote] = forgotten
+		records = append(records, forgotten)
 	}
-	if err := e.memory.replace(e.cfg.Save, e.cfg.File, true, last); err != nil {
+	if err := e.memory.replace(e.cfg.Save, e.cfg.File, true, records...); err != nil {
 		return err
 	}
 	e.cfg.Log.Info("this node can now vote: all other voters have sent their records", "target", e.cfg.Target, "term", forgotten.Term.N)

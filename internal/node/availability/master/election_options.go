@@ -14,8 +14,10 @@ type electionOptions struct {
 	// Voters are the initial voters. Holders store the logs.
 	Voters  []vote.PeerID `json:"voters"`
 	Holders []vote.PeerID `json:"holders"`
-	Logs    []string      `json:"logs"`
-	Lease   lease.Options `json:"lease"`
+	// Logs are not sent, because only a candidate needs them. large is set if they exceed the limit of 0.5.0.
+	Logs  []string `json:"-"`
+	large bool
+	Lease lease.Options `json:"lease"`
 	// Silence, Timeout and Margin are passed to vote.Config.
 	Silence time.Duration `json:"silence"`
 	Timeout time.Duration `json:"patience"`
@@ -27,7 +29,7 @@ func (o electionOptions) heartbeat() time.Duration {
 	return max(o.Lease.Length/10, 20*time.Millisecond)
 }
 
-// differs describes how other differs from t, or returns "". Logs may differ during a configuration rollout.
+// differs describes how other differs from t, or returns "".
 func (o electionOptions) differs(other electionOptions) string {
 	switch {
 	case !sameParties(o.Voters, other.Voters):

@@ -18,14 +18,19 @@ type voterState struct {
 	Whole   bool                          `json:"whole"`
 	Records map[vote.Kind]json.RawMessage `json:"records"`
 
-	last map[vote.Kind]vote.Record
+	last  map[vote.Kind]vote.Record
+	saves uint64 // increases with each change
 }
 
-const storageFormat = 1
+// A large state has its own format, so that 0.5.0 refuses it. That release would otherwise discard the records as corrupt.
+const (
+	legacyFormat  = 1
+	storageFormat = 2
+)
 
 // readStorage returns an empty, incomplete state if the file is missing or corrupt, or if a record cannot be decoded.
 func readStorage(path string, restored bool) (voterState, error) {
-	empty := voterState{Format: storageFormat, last: map[vote.Kind]vote.Record{}}
+	empty := voterState{Format: legacyFormat, last: map[vote.Kind]vote.Record{}}
 	body, err := checkpoint.Load(path)
 	if sys.IsMissingOrCorrupt(err) {
 		return empty, nil
@@ -52,19 +57,25 @@ func readStorage(path string, restored bool) (voterState, error) {
 
 // put blocks until the record is on disk. On error, m is unchanged.
 func (s *voterState) put(save func(string, []byte) error, path string, r vote.Record) error {
-	last := maps.Clone(s.last)
-	last[r.Kind] = r
-	return s.replace(save, path, s.Whole, last)
+	return s.replace(save, path, s.Whole, r)
 }
 
-func (s *voterState) replace(save func(string, []byte) error, path string, whole bool, last map[vote.Kind]vote.Record) error {
-	next := voterState{Format: storageFormat, Whole: whole, Records: map[vote.Kind]json.RawMessage{}, last: last}
-	for kind, r := range last {
+// replace is like put for any number of records, and also sets Whole.
+func (s *voterState) replace(save func(string, []byte) error, path string, whole bool, records ...vote.Record) error {
+	next := voterState{Format: legacyFormat, Whole: whole, Records: map[vote.Kind]json.RawMessage{}, last: maps.Clone(s.last), saves: s.saves + 1}
+	maps.Copy(next.Records, s.Records)
+	for _, r := range records {
 		text, err := r.Encode()
 		if err != nil {
 			return err
 		}
-		next.Records[kind] = text
+		next.Records[r.Kind] = text
+		next.last[r.Kind] = r
+	}
+	for _, r := range next.last {
+		if !vote.FitsLegacy(r.Positions) {
+			next.Format = storageFormat
+		}
 	}
 	body, err := json.Marshal(next)
 	if err == nil {
@@ -75,6 +86,9 @@ func (s *voterState) replace(save func(string, []byte) error, path string, whole
 	}
 	return err
 }
+
+// large reports whether a record exceeds the limits of 0.5.0.
+func (s *voterState) large() bool { return s.Format > legacyFormat }
 
 // records returns the records in a valid write order.
 func (s *voterState) records() (all []vote.Record) {

@@ -31,6 +31,7 @@ type parties struct {
 	dir     string
 	options electionOptions
 	delay   atomic.Int64 // added to each reply
+	traffic atomic.Int64 // bytes of all messages
 
 	mu  sync.Mutex // guards the fields below, and the members
 	all map[vote.PeerID]*member
@@ -43,6 +44,7 @@ type member struct {
 	parties   *parties
 	until     time.Duration // end of its lease
 	opened    vote.Term     // term for which it opened the log
+	plans     []vote.Plan   // of that term
 	options   []vote.Term   // terms in which it served
 	events    chan vote.Event
 	blocked   atomic.Bool // it rejects producers
@@ -117,6 +119,10 @@ func (p *parties) carry(ctx context.Context, from, to vote.PeerID, request []byt
 		return nil, ctx.Err()
 	}
 	answer := other.Answer(request)
+	p.traffic.Add(int64(len(request) + len(answer)))
+	if size := max(len(request), len(answer)); size > 60<<10 {
+		p.t.Errorf("a message of %d bytes may exceed broker.max_payload", size)
+	}
 	select {
 	case <-time.After(10*time.Millisecond + time.Duration(p.delay.Load())):
 		return answer, nil
@@ -134,6 +140,7 @@ func (m *member) do(a vote.Action) {
 		m.events <- vote.Frozen{Term: a.Term, Positions: []vote.Position{reach}}
 	case vote.Opening:
 		m.opened = a.Term
+		m.plans = a.Plans
 		reach.Epochs = a.Plans[0].Table
 		reach.Offset = reach.Epochs.Latest().First + 1000
 		m.events <- vote.Ready{Term: a.Term, Positions: []vote.Position{reach}}

@@ -90,7 +90,23 @@ func optionsOf(cfg *configs.Config) electionOptions {
 			}
 		}
 	}
+	options.large = slotsOf(cfg) > vote.LegacyMaxLogs
 	return options
+}
+
+// slotsOf returns the number of positions that the voters store for a configuration.
+func slotsOf(cfg *configs.Config) int {
+	logs, notes := 1, 0 // the control log
+	for _, log := range slices.Concat(cfg.Logs, cfg.DelayedLogs()) {
+		if !slices.Contains(log.Regions, cfg.Region) {
+			continue
+		}
+		logs += max(log.Queues, 1)
+		if log.Spread().Several() {
+			notes = 1
+		}
+	}
+	return logs + notes
 }
 
 // Elect takes part in elections until ctx is cancelled. It must keep running during a handover.

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -128,7 +129,7 @@ func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
 	region := n.Config.Region
-	room := n.election.Status().FreeLogSlots
+	room, why := n.election.room(0)
 	n.term.mu.Lock()
 	last, noted := n.term.wanted[vote.NoteLog]
 	more := 0
@@ -150,15 +151,18 @@ func (n *notes) propose(g logs.Generation) error {
 	known, _ := n.Queues.Known(g.Log, region)
 	serves, pending := n.term.serves, last.Offset > n.applied || known.Number >= g.Number
 	n.term.mu.Unlock()
+	fits := note.Fits() && (why == "" || vote.FitsLegacy([]vote.Position{note}))
 	switch {
 	case !serves:
 		return n.CheckLeader()
 	case pending:
 		return fmt.Errorf("%w: another change was decided, or is about to be", storage.ErrKeyExists)
-	case more > room || !note.Fits():
-		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: use fewer queues", api.ErrRefused, region, max(room, 0), more)
+	case more > room || !fits:
+		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: %s", api.ErrRefused, region, room, more, cmp.Or(why, "use fewer queues"))
 	}
-	n.term.want(note)
+	if err := n.term.want(note); err != nil {
+		return fmt.Errorf("%w: the voters for the master of %s %w", api.ErrRefused, region, err)
+	}
 	return nil
 }
 
@@ -190,6 +194,6 @@ func (n *notes) supersedeNote() {
 	note := n.write(1, nil)
 	n.term.mu.Unlock()
 	if alone && n.election.Status().Noted {
-		n.term.want(note)
+		_ = n.term.want(note) // repeated each second
 	}
 }

@@ -33,6 +33,9 @@ func (m *Member) Problems() (problems []string) {
 	for _, problem := range m.election.Problems() {
 		problems = append(problems, fmt.Sprintf("the master of %s is elected without %s; does it run this version, with the same configuration?", m.Config.Region, problem))
 	}
+	if why := m.election.claimObstacle(); why != "" {
+		problems = append(problems, why)
+	}
 	return problems
 }
 
@@ -197,8 +200,12 @@ func (m *Member) Unavailable(peer string) bool {
 
 // Full returns why the region cannot hold that many more logs, or "".
 func (m *Member) Full(more int) string {
-	if more <= m.election.Status().FreeLogSlots {
+	room, why := m.election.room(len(m.all())) // the voters learn of a new log only when it opens
+	switch {
+	case more <= room:
 		return ""
+	case why != "":
+		return why
 	}
 	return fmt.Sprintf("the voters for the master of %s cannot track that many", m.Config.Region)
 }

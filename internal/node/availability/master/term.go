@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -12,6 +13,10 @@ import (
 	"geomq/geo/vote"
 	"geomq/internal/node/service/checkpoint"
 )
+
+// submitDelayPerLog is how long requests for reservations are collected, for each log of the term. A submission names all
+// logs, so one for each request would take quadratic time.
+const submitDelayPerLog = 20 * time.Microsecond
 
 // term is the state of a term in which this node is, or is becoming, master: the reservations requested for each log,
 // and those that a majority has stored. A zero id means no term.
@@ -29,6 +34,7 @@ type term struct {
 	wanted    map[string]vote.Position // requested reservations, by log
 	deferred  map[string]bool          // logs for which the lease does not wait
 	requested bool                     // all other logs have requested a reservation
+	scheduled bool                     // a call of submit is due
 	granted   map[string]vote.Position // reservations stored by a majority
 	exhausted map[string]geo.Offset    // the offset for which a producer waits, by log
 	serves    bool                     // the election has reported a valid lease
@@ -41,6 +47,7 @@ func (t *term) begin(opening vote.Opening) {
 	defer t.mu.Unlock()
 	t.id = opening.Term
 	t.requested = false
+	t.scheduled = false
 	t.serves = false
 	t.plans = map[string]vote.Plan{}
 	t.wanted = map[string]vote.Position{}
@@ -150,7 +157,7 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 		stale := own.Stale && !followed
 		f.Checkpoint = checkpoint.Bounds{Known: true, Ceiling: used - vote.MinMargin, Stale: stale}
 	}
-	complete := hasAllEntries(f, own, t.election.FinalEnds())
+	complete := hasAllEntries(f, own, t.election.FinalEnds(f.Log.Stream()))
 	f.Checkpoint.Flushed = complete
 	if f.Fresh {
 		return
@@ -186,14 +193,11 @@ func hasAllEntries(f *checkpoint.Facts, own checkpoint.Bounds, finalEnds []vote.
 // deferReservation lets the term begin without a log that may wait for other regions indefinitely. The voters keep the
 // log's previous reservation until it requests a new one.
 func (t *term) deferReservation(id geo.CommitLog) {
-	t.submitting.Lock()
-	defer t.submitting.Unlock()
 	t.mu.Lock()
+	defer t.mu.Unlock()
 	t.deferred[id.Stream()] = true
-	requested := t.requested
-	t.mu.Unlock()
-	if !requested {
-		t.submit()
+	if !t.requested {
+		t.schedule()
 	}
 }
 
@@ -201,8 +205,8 @@ func (t *term) deferReservation(id geo.CommitLog) {
 // beyond last. The first call of a term also waits for the lease, which needs all logs that are not deferred.
 func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs, last geo.Offset) error {
 	want := reachOf(id, epochs, last+minReserve)
-	if !t.want(want) {
-		return fmt.Errorf("the voters for the master of %s cannot track more than %d queues and logs: use fewer", id.Origin, vote.MaxLogs)
+	if err := t.want(want); err != nil {
+		return fmt.Errorf("the voters for the master of %s %w", id.Origin, err)
 	}
 	for {
 		t.mu.Lock()
@@ -238,36 +242,50 @@ func (t *term) Reserved(id geo.CommitLog, next geo.Offset) (reserved bool, raise
 	return false, t.changed
 }
 
-// want requests a larger reservation for a log. It returns false if the voters have no room for another log.
-func (t *term) want(r vote.Position) bool {
+// want requests a larger reservation for a log. It fails only for a new log, if the voters have no room for it.
+func (t *term) want(r vote.Position) error {
+	limit, why := t.election.limit()
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	before, ok := t.wanted[r.Log]
+	if ok && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
+		return nil
+	}
+	// Each request names all logs. With one too many, the voters would ignore every further request, and the producers
+	// of all logs would stop at their reservations.
+	if !ok && len(t.wanted) >= limit {
+		return fmt.Errorf("cannot track more queues and logs: %s", cmp.Or(why, "use fewer"))
+	}
+	t.wanted[r.Log] = r
+	t.schedule()
+	return nil
+}
+
+// schedule arranges a call of submit, unless one is due. mu must be held.
+func (t *term) schedule() {
+	if t.scheduled {
+		return
+	}
+	t.scheduled = true
+	id := t.id
+	logs := max(len(t.plans), len(t.wanted))
+	time.AfterFunc(time.Duration(logs)*submitDelayPerLog, func() { t.submit(id) })
+}
+
+// submit passes the wanted reservations to the election once they are complete, unless the term has ended.
+func (t *term) submit(id vote.Term) {
 	t.submitting.Lock()
 	defer t.submitting.Unlock()
 	t.mu.Lock()
-	before, ok := t.wanted[r.Log]
-	if ok && before.Offset >= r.Offset && before.Epochs.Latest().Number >= r.Epochs.Latest().Number {
+	if t.id != id || id == (vote.Term{}) {
 		t.mu.Unlock()
-		return true
+		return
 	}
-	// Each request names all logs. With one too many, the election would ignore every further request, and the producers
-	// of all logs would stop at their reservations.
-	if !ok && len(t.wanted) >= vote.MaxLogs {
-		t.mu.Unlock()
-		return false
-	}
-	t.wanted[r.Log] = r
-	t.mu.Unlock()
-	t.submit()
-	return true
-}
-
-// submit passes the wanted reservations to the election once they are complete. submitting must be held.
-func (t *term) submit() {
-	t.mu.Lock()
+	t.scheduled = false
 	positions := slices.Collect(maps.Values(t.wanted))
-	complete := t.complete()
 	requested := t.requested
-	id := t.id
-	t.requested = requested || complete
+	complete := requested || t.complete()
+	t.requested = complete
 	t.mu.Unlock()
 	switch {
 	case requested:

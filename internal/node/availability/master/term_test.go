@@ -94,7 +94,7 @@ func TestPlanDoesNotHideARestore(t *testing.T) {
 }
 
 func TestExcessLogDoesNotBlockOtherReservations(t *testing.T) {
-	master := &term{changed: make(chan struct{})}
+	master := &term{shared: &shared{election: &Election{}}, changed: make(chan struct{})}
 	master.begin(vote.Opening{Term: vote.Term{N: 1}})
 	for i := range vote.MaxLogs {
 		name := strconv.Itoa(i)

@@ -57,7 +57,7 @@ func (t *term) raise() {
 		return
 	}
 	for _, position := range t.takeExhausted() {
-		t.want(position)
+		_ = t.want(position) // the voters track it already
 	}
 	for _, l := range t.own.all() {
 		if !l.IsOrigin() || !l.Opened() {
@@ -77,7 +77,7 @@ func (t *term) raise() {
 		want, ok := t.wanted[l.ID.Stream()]
 		t.mu.Unlock()
 		if ok && extent.Last+ahead/2 > want.Offset {
-			t.want(reachOf(l.ID, extent.Epochs, extent.Last+ahead))
+			_ = t.want(reachOf(l.ID, extent.Epochs, extent.Last+ahead)) // the voters track it already
 		}
 	}
 }

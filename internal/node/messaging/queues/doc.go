@@ -31,7 +31,7 @@
 //
 // With mode async the nodes share no journal, and the control log may lose its last records with a master. The layout
 // is therefore stored at the voters, since a journal on every node would require all nodes to be up. The voters store
-// at most 64 queues, including closed ones and the control log. If the master fails before it replies, the next master
+// at most vote.MaxLogs queues, including closed ones and the control log. If the master fails before it replies, the next master
 // may still apply the change.
 //
 // # Concurrency

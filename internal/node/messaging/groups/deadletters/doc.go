@@ -3,7 +3,7 @@
 // regions replicate it.
 //
 // Each node derives these logs from the definitions of groups, and they outlive their groups. With mode async, they
-// count against the limit of 64 queues. A group that consumes dead letters cannot dead-letter them again.
+// count against the region's limit of queues. A group that consumes dead letters cannot dead-letter them again.
 //
 // # Storing a dead letter
 //
