@@ -2,23 +2,18 @@ package main
 
 import (
 	"context"
-	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"geomq/geo"
-	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/tool/rollout"
 )
 
-const (
-	// preStopTimeout bounds the drain before a pod stops. The chart adds a minute to the pod's grace period for it.
-	preStopTimeout = 45 * time.Second
-	// rolloutFailbackTimeout bounds the wait for a restarted region, whose failback may be manual.
-	rolloutFailbackTimeout = 2 * time.Minute
-)
+// preStopTimeout bounds the drain before a pod stops. The chart adds a minute to the pod's grace period for it.
+const preStopTimeout = 45 * time.Second
 
 // newKubernetes returns the commands that the Helm chart runs in an image without a shell.
 func newKubernetes(a *app) *cobra.Command {
@@ -30,26 +25,54 @@ func newKubernetes(a *app) *cobra.Command {
 		Hidden:  true,
 	}
 	asGroup(cmd)
-	hold := &cobra.Command{
+	cmd.AddCommand(newHold(a), a.withNodeLogin(newRestart(a)), a.withNodeLogin(newPreStopDrain(a)))
+	return cmd
+}
+
+func newHold(a *app) *cobra.Command {
+	var generation string
+	var refusals []string
+	cmd := &cobra.Command{
 		Use:     "hold [REGION...]",
 		Short:   "Keep an upgrade from restarting the pods of regions",
-		Long:    "hold sets a partition on the StatefulSet of each region whose pods are ready.",
-		Example: cmd.Example,
+		Long:    "hold sets the update strategy OnDelete on the StatefulSet of each region.",
+		Example: "  geomq kubernetes hold us-east eu-west",
 		Args:    cobra.ArbitraryArgs,
 		Hidden:  true,
-		RunE:    func(cmd *cobra.Command, regions []string) error { return holdRegions(cmd.Context(), regions) },
+		RunE: func(cmd *cobra.Command, regions []string) error {
+			reasons := map[string]string{}
+			for _, refusal := range refusals {
+				region, reason, _ := strings.Cut(refusal, "=")
+				reasons[region] = reason
+			}
+			r, err := a.newRollout()
+			if err != nil {
+				return err
+			}
+			return r.Hold(cmd.Context(), regions, generation, reasons)
+		},
 	}
-	restart := &cobra.Command{
+	cmd.Flags().StringVar(&generation, "generation", "", "the `NUMBER` of the new pods' generation")
+	cmd.Flags().StringArrayVar(&refusals, "refuse", nil, "fail if the generation of a region changes, as `REGION=REASON`; may be repeated")
+	return cmd
+}
+
+func newRestart(a *app) *cobra.Command {
+	return &cobra.Command{
 		Use:     "restart [REGION...]",
 		Short:   "Update the pods of held regions, one region at a time",
-		Long:    "restart removes each partition, and waits for the pods and the failback.",
+		Long:    "restart replaces the outdated pods, and waits for their copies and the failback.",
 		Example: "  geomq kubernetes restart us-east eu-west",
 		Args:    cobra.ArbitraryArgs,
 		Hidden:  true,
-		RunE:    func(cmd *cobra.Command, regions []string) error { return a.restartRegions(cmd.Context(), regions) },
+		RunE: func(cmd *cobra.Command, regions []string) error {
+			r, err := a.newRollout()
+			if err != nil {
+				return err
+			}
+			return r.Restart(cmd.Context(), regions)
+		},
 	}
-	cmd.AddCommand(hold, a.withNodeLogin(restart), a.withNodeLogin(newPreStopDrain(a)))
-	return cmd
 }
 
 // newPreStopDrain returns geomq region drain with a timeout, which leaves the node time for a graceful shutdown.
@@ -67,65 +90,41 @@ func newPreStopDrain(a *app) *cobra.Command {
 	return cmd
 }
 
-func holdRegions(ctx context.Context, regions []string) error {
-	if len(regions) == 0 { // the chart checks that the image has this command
-		return nil
-	}
+func (a *app) newRollout() (*rollout.Rollout, error) {
 	cluster, err := rollout.InCluster()
 	if err != nil {
-		return err
+		return nil, err
 	}
-	for _, region := range regions {
-		if err := cluster.Hold(ctx, region); err != nil {
-			return err
-		}
-	}
-	return nil
+	return &rollout.Rollout{Kubernetes: cluster, Nodes: rolloutNodes{a}, Notify: a.notice}, nil
 }
 
-func (a *app) restartRegions(ctx context.Context, regions []string) error {
-	cluster, err := rollout.InCluster()
+// rolloutNodes implements rollout.Nodes. It looks for a node in each call, because the rollout stops them.
+type rolloutNodes struct{ app *app }
+
+func (n rolloutNodes) Status(ctx context.Context) (api.Status, error) {
+	d, err := n.app.find(ctx, connectionFlags{})
 	if err != nil {
-		return err
-	}
-	for _, region := range regions {
-		a.notice("updating %s", region)
-		restarted, err := cluster.Release(ctx, region)
-		if err != nil {
-			return err
-		}
-		if restarted {
-			a.awaitFailback(ctx, geo.Region(region))
-		}
-	}
-	return nil
-}
-
-// awaitFailback blocks until a region is up, because its pods are also ready while it has failed over.
-func (a *app) awaitFailback(ctx context.Context, region geo.Region) {
-	ctx, cancel := context.WithTimeout(ctx, rolloutFailbackTimeout)
-	defer cancel()
-	for !a.isUp(ctx, region) {
-		select {
-		case <-ctx.Done():
-			a.notice("%s is not known to have failed back; continuing", region)
-			return
-		case <-time.After(a.tick):
-		}
-	}
-}
-
-// isUp reports whether a node responds and lists the region as up, or as a witness.
-func (a *app) isUp(ctx context.Context, region geo.Region) bool {
-	d, err := a.find(ctx, connectionFlags{})
-	if err != nil {
-		return false
+		return api.Status{}, err
 	}
 	defer d.node.Close()
-	st, err := d.node.Status(ctx, api.ScopeLocal)
+	return d.node.Status(ctx, api.ScopeAll)
+}
+
+func (n rolloutNodes) Ready(ctx context.Context, url string) error {
+	d, err := n.app.find(ctx, connectionFlags{admin: url})
 	if err != nil {
-		return false
+		return err
 	}
-	witness := slices.ContainsFunc(st.Witnesses, func(w api.Witness) bool { return w.Name == region })
-	return witness || slices.ContainsFunc(st.Regions, func(r api.Region) bool { return r.Name == region && r.Standing.State == states.Up })
+	defer d.node.Close()
+	return d.node.Ready(ctx)
+}
+
+func (n rolloutNodes) Drain(ctx context.Context, region geo.Region) error {
+	d, err := n.app.find(ctx, connectionFlags{})
+	if err != nil {
+		return err
+	}
+	defer d.node.Close()
+	_, err = n.app.execute(ctx, d, &operationFlags{yes: true}, api.DrainRegionRequest{Region: region, Reason: "its brokers are being upgraded"})
+	return err
 }

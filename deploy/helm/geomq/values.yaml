@@ -130,16 +130,20 @@ disruptionBudget:
   enabled: true
   maxUnavailable: 1
 
-# Whether an upgrade runs jobs that check the configuration and restart several regions in turn. Turn this off if an
+# Whether an upgrade runs jobs that check the configuration and restart the brokers safely. Turn this off if an
 # injected sidecar keeps jobs from finishing.
 upgradeJobs: true
+
+# The upgrade from 0.5.0 stops all brokers of a region. It is refused without this value if that region is the only one,
+# or if logs with `confirm` would refuse publishes meanwhile.
+acceptDowntime: false
 
 # For all pods.
 nodeSelector: {}
 tolerations: []
 podLabels: {}
 userID: 65532               # also the group. "platform" sets neither, for a platform that assigns them
-serviceAccountName: ""      # an existing account. The jobs that restart several regions in turn have their own
+serviceAccountName: ""      # an existing account. The jobs that restart the brokers have their own
 
 # For brokers and gateways. A constraint without a labelSelector spreads the brokers, or the gateways, of each region.
 topologySpreadConstraints: [] # [{maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: DoNotSchedule}]

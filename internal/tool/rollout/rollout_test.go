@@ -1,67 +1,185 @@
 package rollout
 
 import (
-	"fmt"
-	"io"
-	"net/http"
-	"net/http/httptest"
-	"os"
-	"strings"
+	"context"
+	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 )
 
-// state returns a StatefulSet of three replicas in its second generation.
-func state(observed, updated, ready int) string {
-	return fmt.Sprintf(`{"metadata":{"generation":2},"spec":{"replicas":3},
-		"status":{"observedGeneration":%d,"updatedReplicas":%d,"readyReplicas":%d}}`, observed, updated, ready)
+const day = 24 * time.Hour
+
+// simulate runs a test with regions of that many brokers.
+func simulate(t *testing.T, brokers []int, test func(*testing.T, *cluster)) {
+	synctest.Test(t, func(t *testing.T) { test(t, newCluster(t, brokers...)) })
 }
 
-// serve returns a Client whose server gives the responses in order, and then 404. The channel has the requests' bodies.
-func serve(t *testing.T, responses ...string) (*Client, chan string) {
-	bodies := make(chan string, len(responses))
-	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		i := len(bodies)
-		if i == len(responses) {
-			http.NotFound(w, r)
-			return
-		}
-		body, _ := io.ReadAll(r.Body)
-		bodies <- string(body)
-		io.WriteString(w, responses[i])
-	}))
-	t.Cleanup(server.Close)
-	return &Client{http: server.Client(), url: server.URL + "/", tokenFile: os.DevNull}, bodies
-}
-
-func TestOnlyReadyStatefulSetsAreHeld(t *testing.T) {
-	for ready, want := range map[int]string{3: `"partition":3`, 2: `"partition":0`} {
-		c, bodies := serve(t, state(2, 3, ready), state(2, 3, ready))
-		if err := c.Hold(t.Context(), "us-east"); err != nil || len(bodies) != 2 {
-			t.Fatalf("%d requests: %v", len(bodies), err)
-		}
-		<-bodies
-		if patch := <-bodies; !strings.Contains(patch, want) {
-			t.Errorf("with %d ready pods, the patch is %s", ready, patch)
+// succeed runs an upgrade that must complete.
+func (c *cluster) succeed(generation string) {
+	c.t.Helper()
+	if err := c.upgrade(generation, day); err != nil {
+		c.t.Fatal(err)
+	}
+	for _, set := range c.sets {
+		if set.held || set.converting {
+			c.t.Errorf("the upgrade has left %+v", set)
 		}
 	}
 }
 
-func TestNewStatefulSetNeedsNoHold(t *testing.T) {
-	c, _ := serve(t)
-	if err := c.Hold(t.Context(), "us-east"); err != nil {
-		t.Error(err)
+// stall runs an upgrade that must still be waiting after a while.
+func (c *cluster) stall(generation string, timeout time.Duration) {
+	c.t.Helper()
+	if err := c.upgrade(generation, timeout); !errors.Is(err, context.DeadlineExceeded) {
+		c.t.Fatalf("the upgrade has not waited: %v", err)
 	}
 }
 
-func TestReleaseWaitsForUpdatedAndReadyPods(t *testing.T) {
-	for want, responses := range map[bool][]string{
-		true:  {state(1, 3, 3), state(2, 0, 3), state(2, 3, 2), state(2, 3, 3)},
-		false: {state(1, 3, 3), state(2, 3, 3)},
-	} {
-		c, bodies := serve(t, responses...)
-		waited, err := c.Release(t.Context(), "us-east")
-		if err != nil || waited != want || len(bodies) != len(responses) {
-			t.Errorf("waited is %v after %d of %d responses: %v", waited, len(bodies), len(responses), err)
+func TestRolloutWaitsUntilAllCopiesAreInSync(t *testing.T) {
+	simulate(t, []int{3, 1}, func(t *testing.T, c *cluster) {
+		c.succeed("")
+		c.expect("us-east-3 us-east-2 us-east-1 eu-west-1")
+		c.succeed("")
+		c.expect("us-east-3 us-east-2 us-east-1 eu-west-1")
+	})
+}
+
+func TestRolloutStopsNoSecondBroker(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, c *cluster) {
+		first := c.sets[0].pods[0]
+		first.lost = true
+		c.stall("", 10*time.Minute)
+		c.expect("us-east-1")
+		first.lost = false
+		c.succeed("")
+		c.expect("us-east-1 us-east-3 us-east-2")
+	})
+}
+
+// The second broker may still be a part of the quorum.
+func TestUnreadyBrokerKeepsRunningWhileAnotherIsDown(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, c *cluster) {
+		c.sets[0].pods[0].lost = true
+		c.sets[0].pods[1].readyAt = never
+		c.stall("", 10*time.Minute)
+		c.expect("")
+	})
+}
+
+func TestRolloutNoticesAnEvictionDuringItsQuery(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, c *cluster) {
+		first := c.sets[0].pods[0]
+		nodes := &evictingNodes{cluster: c, victim: first}
+		rollout := c.rollout()
+		rollout.Nodes = nodes
+		c.sets[0].revision = "new"
+		if err := rollout.Restart(t.Context(), []string{"us-east"}); err != nil {
+			t.Fatal(err)
 		}
+		c.expect("us-east-3 us-east-2")
+	})
+}
+
+// evictingNodes evicts a pod just after it has reported that it is ready.
+type evictingNodes struct {
+	*cluster
+	victim *fakePod
+}
+
+func (n *evictingNodes) Ready(ctx context.Context, url string) error {
+	err := n.cluster.Ready(ctx, url)
+	if _, p := n.find(url); p == n.victim && p.uid == 1 {
+		p.deleted = time.Now()
 	}
+	return err
+}
+
+func TestBrokenPodsDoNotWaitForTheirTurn(t *testing.T) {
+	simulate(t, []int{1, 3}, func(t *testing.T, c *cluster) {
+		for _, p := range c.sets[1].pods {
+			p.readyAt = never
+		}
+		c.succeed("")
+		c.expect("eu-west-3 eu-west-2 eu-west-1 us-east-1")
+	})
+	simulate(t, []int{1, 5}, func(t *testing.T, c *cluster) {
+		c.sets[1].pods[0].crashed = true
+		c.sets[1].pods[1].crashed = true
+		c.succeed("")
+		c.expect("eu-west-2 eu-west-1 us-east-1 eu-west-5 eu-west-4 eu-west-3")
+	})
+}
+
+func TestRolloutBeginsIfOnlyNewPodsAcceptItsLogin(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, c *cluster) {
+		c.silent = true
+		c.succeed("")
+		c.expect("us-east-3 us-east-2 us-east-1")
+	})
+}
+
+func TestRolloutIsRefusedDuringARemoval(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, c *cluster) {
+		c.sets[0].brokers = 4
+		if err := c.upgrade("", day); !errors.Is(err, errRefused) {
+			t.Errorf("the upgrade returns %v", err)
+		}
+		c.expect("")
+	})
+}
+
+// The converting pods are ready, because their region has failed over.
+func TestNewGenerationConvertsOneRegionAtATime(t *testing.T) {
+	for _, interrupted := range []bool{false, true} {
+		simulate(t, []int{3, 1}, func(t *testing.T, c *cluster) {
+			c.sets[0].conversion = time.Hour
+			c.sets[1].conversion = time.Hour
+			if interrupted {
+				c.stall("1", 30*time.Minute)
+				c.expect("drain:us-east us-east-3 us-east-2 us-east-1")
+				c.stall("1", 2*time.Hour)
+			}
+			c.succeed("1")
+			c.expect("drain:us-east us-east-3 us-east-2 us-east-1 drain:eu-west eu-west-1")
+			if !c.sets[1].works() {
+				t.Error("the upgrade has ended before the last failback")
+			}
+		})
+	}
+}
+
+func TestOnlyRegionConvertsWithoutADrain(t *testing.T) {
+	simulate(t, []int{3}, func(t *testing.T, c *cluster) {
+		c.sets[0].conversion = time.Hour
+		c.sets[0].pods[1].crashed = true // it has rejected the new configuration
+		c.succeed("1")
+		c.expect("us-east-3 us-east-2 us-east-1")
+	})
+}
+
+func TestConversionWaitsForAllMachinesAndRegions(t *testing.T) {
+	simulate(t, []int{3, 1}, func(t *testing.T, c *cluster) {
+		c.sets[0].pods[0].lost = true
+		c.stall("1", 10*time.Minute)
+		c.sets[0].pods[0].lost = false
+		c.sets[1].drained = true // as by the upgrade of another release
+		c.stall("1", 10*time.Minute)
+		c.expect("")
+	})
+}
+
+func TestHoldRefusesOnlyAChangeOfTheGeneration(t *testing.T) {
+	simulate(t, []int{1, 1}, func(t *testing.T, c *cluster) {
+		regions := []string{"us-east", "eu-west", "new"}
+		refusals := map[string]string{"eu-west": "it would be down", "new": "it would be down"}
+		err := c.rollout().Hold(t.Context(), regions, "1", refusals)
+		if err == nil || err.Error() != refusals["eu-west"] || c.sets[0].held {
+			t.Errorf("the hold returns %v, and leaves %+v", err, c.sets[0])
+		}
+		c.sets[1].generation = "1"
+		if err := c.rollout().Hold(t.Context(), regions, "1", refusals); err != nil || !c.sets[0].held {
+			t.Errorf("the hold returns %v, and leaves %+v", err, c.sets[0])
+		}
+	})
 }

@@ -29,7 +29,7 @@ resize 4
 step "a partition that no job would remove"
 partition() { kubectl patch statefulset us-east -p '{"spec": {"updateStrategy": {"rollingUpdate": {"partition": '"$1"'}}}}'; }
 partition 4
-refused if-an-upgrade-fails resize 4
+refused if-an-upgrade-fails resize 4 --set upgradeJobs=false
 partition 0
 
 step "without upgrade jobs"

@@ -39,20 +39,10 @@ step "upgrade"
 # --wait would time out: Helm skips only a Deployment that is paused in the chart's own manifest.
 for region in us-east eu-west ap-south; do kubectl rollout pause deployment $region-gateway; done
 geomq user add nodes --certificate CN=tls --admin view --rights all --file users.yaml
-set_strategy() { for region in us-east eu-west ap-south; do kubectl patch statefulset $region -p "{\"spec\": {\"updateStrategy\": $1}}"; done; }
-set_strategy '{"type": "OnDelete", "rollingUpdate": null}'
-helm upgrade geomq "$CHART" --reuse-values --set image.tag=test,gateways.certificateSecret=gateway,upgradeJobs=false --set-file users.file=users.yaml
-run_manual 'kubectl delete pod us-east-1'
-await regions_up 3
-for region in eu-west ap-south; do
-  kubectl delete pod $region-1 # a region's only broker drains it first
-  kubectl wait pod $region-1 --for create --timeout 1m
-  kubectl wait pod $region-1 --for condition=ready --timeout 5m
-  await regions_up 3
-done
-set_strategy '{"type": "RollingUpdate"}'
+helm upgrade geomq "$CHART" --reuse-values --set image.tag=test,gateways.certificateSecret=gateway --set-file users.file=users.yaml --timeout 15m
+regions_up 3
 list_gateways
-helm upgrade geomq "$CHART" --reuse-values --set upgradeJobs=true --set-file users.file=users.yaml --timeout 15m
+helm upgrade geomq "$CHART" --reuse-values --set-file users.file=users.yaml --timeout 15m
 admits_gateways() { GEOMQ_CERT=$PWD/certs/gateway.crt GEOMQ_KEY=$PWD/certs/gateway.key geomq region ls --admin "https://$1.lb.test:8300"; }
 for node in us-east-{1,2,3} eu-west-1 ap-south-1; do await admits_gateways "$node"; done
 for region in us-east eu-west ap-south; do

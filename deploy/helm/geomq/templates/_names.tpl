@@ -35,9 +35,27 @@ geomq/region: {{ .region | quote }}
 
 {{- define "geomq.runsHooks" }}{{ if ne (toString .Values.upgradeJobs) "false" }}true{{ end }}{{ end }}
 
-{{/* Whether jobs restart the release's regions in turn. */}}
-{{- define "geomq.restartsInTurn" }}
-{{- if and (include "geomq.runsHooks" .) (gt (len .Values.run) 1) }}true{{ end }}
+{{/* Brokers of different generations cannot share a cluster, and a new one converts its data. Those of 0.5.0 have none. */}}
+{{- define "geomq.generation" }}1{{ end }}
+
+{{/* Why the upgrade to a new generation must not stop a region, or nothing. Arguments: root and region. */}}
+{{- define "geomq.refusal" }}
+{{- $values := .root.Values }}
+{{- $harm := "" }}
+{{- range $values.logs }}
+{{- $regions := .regions | default $values.regions }}
+{{- $needed := (.confirm).regions | default 0 | int }}
+{{- $refuses := and $needed (ne (toString (.confirm).fallback) "async") }}
+{{- if and $refuses (has $.region $regions) (gt (add $needed 2) (len $regions)) }}
+{{- $harm = printf "%s refuses publishes meanwhile, because too few regions can confirm them" .name }}
+{{- end }}
+{{- end }}
+{{- if eq (len $values.regions) 1 }}
+{{- $harm = printf "%s is the only region, so the deployment is down meanwhile" .region }}
+{{- end }}
+{{- if and $harm (has .region $values.regions) (not $values.acceptDowntime) }}
+{{- printf "this upgrade stops all brokers of %s while they convert their data. %s. Set acceptDowntime=true to proceed. See docs/kubernetes.md#upgrading-from-050" .region $harm }}
+{{- end }}
 {{- end }}
 
 {{/*

@@ -11,11 +11,13 @@ metadata:
   name: {{ $region | quote }}
   labels:
     {{- $labels | nindent 4 }}
+  annotations:
+    geomq/brokers: {{ int $here.brokers | quote }}
 spec:
   serviceName: {{ $region | quote }}
   replicas: {{ include "geomq.replicas" $here }}
   ordinals: {start: 1}
-  # Brokers need each other to be ready. Upgrades still restart one at a time.
+  # Brokers need each other to be ready. The job in rollout.yaml restarts one at a time, and owns updateStrategy.
   podManagementPolicy: Parallel
   minReadySeconds: 30
   selector:
@@ -28,6 +30,9 @@ spec:
       annotations:
         # A change that cannot be reloaded restarts the brokers one at a time.
         geomq/configuration: {{ include "geomq.restartChecksum" $at | quote }}
+        {{- if not (has $region $.Values.witnesses) }}
+        geomq/generation: {{ include "geomq.generation" $ | quote }}
+        {{- end }}
         {{- with $.Values.podAnnotations }}
         {{- toYaml . | nindent 8 }}
         {{- end }}

@@ -20,8 +20,13 @@
 {{- end }}
 {{- end }}
 
-{{- if and (dig "spec" "updateStrategy" "rollingUpdate" "partition" 0 $set) (not (include "geomq.restartsInTurn" $)) }}
+{{- if and (dig "spec" "updateStrategy" "rollingUpdate" "partition" 0 $set) (not (include "geomq.runsHooks" $)) }}
 {{- fail (printf "the StatefulSet %s has a partition, so its pods would not be updated. See docs/kubernetes.md#if-an-upgrade-fails" $region) }}
+{{- end }}
+
+{{- $generation := dig "spec" "template" "metadata" "annotations" "geomq/generation" "" $set }}
+{{- if and $set $running (include "geomq.replicas" $here | int) (ne $generation (include "geomq.generation" $)) }}
+{{- with include "geomq.refusal" (dict "root" $ "region" $region) }}{{ fail . }}{{ end }}
 {{- end }}
 
 {{- range ($set.spec).volumeClaimTemplates }}

@@ -1,13 +1,21 @@
-{{- /* Restarts the regions of a release one at a time; see internal/tool/rollout. */}}
+{{- /* Restarts the brokers of a release, one region at a time; see internal/tool/rollout. */}}
 {{- $regions := list }}
 {{- $nodes := list }}
+{{- $pods := list }}
+{{- $flags := dict "hold" (list (print "--generation=" (include "geomq.generation" .))) "restart" list }}
 {{- range $region, $here := .Values.run }}
 {{- if include "geomq.replicas" $here | int }}
 {{- $regions = append $regions $region }}
 {{- $nodes = append $nodes (include "geomq.adminURLs" (dict "root" $ "region" $region)) }}
+{{- range until (int $here.brokers) }}
+{{- $pods = append $pods (printf "%s-%d" $region (add1 .)) }}
+{{- end }}
+{{- with include "geomq.refusal" (dict "root" $ "region" $region) }}
+{{- $_ := set $flags "hold" (append $flags.hold (printf "--refuse=%s=%s" $region .)) }}
 {{- end }}
 {{- end }}
-{{- if and (include "geomq.restartsInTurn" .) $regions }}
+{{- end }}
+{{- if and (include "geomq.runsHooks" .) $regions }}
 {{- $account := print .Release.Name "-geomq-rollout" }}
 {{- $hook := include "geomq.hook" (dict "events" "pre-upgrade,pre-rollback,post-upgrade,post-rollback" "weight" 2) }}
 {{- $at := dict "root" $ "region" (first $regions) }}
@@ -21,6 +29,7 @@ kind: Role
 metadata: {name: {{ $account }}, annotations: {{ $hook }}}
 rules:
   - {apiGroups: [apps], resources: [statefulsets], resourceNames: {{ toJson $regions }}, verbs: [get, patch]}
+  - {apiGroups: [""], resources: [pods], resourceNames: {{ toJson $pods }}, verbs: [get, delete]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
@@ -46,7 +55,7 @@ spec:
       containers:
         - name: {{ $step }}
           {{- include "geomq.container" $ | nindent 10 }}
-          args: {{ concat (list "kubernetes" $step) $regions | toJson }}
+          args: {{ concat (list "kubernetes" $step) $regions (get $flags $step) | toJson }}
           {{- include "geomq.hookResources" $ | nindent 10 }}
       {{- if eq $step "restart" }}
           env:
