@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,6 +13,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/vote"
+	"geomq/internal/node/service/checkpoint"
 )
 
 // morePositions returns the positions of n logs with full tables and offsets that do not compress.
@@ -178,4 +180,20 @@ func TestLargeConfigurationClaimsOnlyWithAnUpgradedMajority(t *testing.T) {
 		p.launch("us-east-2")
 		p.await(5*time.Second, "the right to claim", func() bool { return one.claimObstacle() == "" })
 	})
+}
+
+// A voter that cannot load its file loses its promises.
+func TestLargestStateIsLoaded(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "master")
+	state, _ := readStorage(path, false)
+	record := vote.Record{
+		Format: 1, Kind: vote.KindVote, Target: "master/us-east", Peer: "a", Voters: vote.FirstVoters("a"), Positions: morePositions(vote.MaxLogs),
+	}
+	if err := state.put(checkpoint.Save, path, record); err != nil {
+		t.Fatal(err)
+	}
+	loaded, err := readStorage(path, false)
+	if logs := len(loaded.last[vote.KindVote].Positions); err != nil || logs != vote.MaxLogs {
+		t.Errorf("the file has the positions of %d logs: %v", logs, err)
+	}
 }

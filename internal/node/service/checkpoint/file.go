@@ -14,8 +14,8 @@ import (
 	"geomq/internal/sys"
 )
 
-// maxFile limits the size of a file. It fits a marker for 10,000 logs.
-const maxFile = 4 << 20
+// maxFile limits the size of a file. It fits the three records of a voter with vote.MaxLogs logs.
+const maxFile = 128 << 20
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
