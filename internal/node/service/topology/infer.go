@@ -24,7 +24,8 @@ func infer(cfg *configs.Config) record {
 	ranAlone := name != "" && routes == 0
 	groups := len(datadir.Groups(cfg.Data))
 	joined := groups > 1 || r.Kind == cluster || exists(filepath.Join(logstore.Dir(cfg.Data), "control")) // the shard of all brokers
-	hasRun := exists(filepath.Join(cfg.Data, "running"))                                                  // otherwise it was restored, perhaps from another topology
+	// Otherwise it was restored, perhaps from another topology.
+	hasRun := exists(filepath.Join(cfg.Data, "running"))
 	switch {
 	case joined && routes > 0:
 		r.Kind = cluster

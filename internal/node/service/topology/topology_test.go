@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker"
 	"geomq/broker/log/streams"
 	"geomq/configs"
 	"geomq/geo"
@@ -134,5 +135,19 @@ func TestCheck(t *testing.T) {
 			}
 			check("with a record")
 		})
+	}
+}
+
+func TestOnlyTheEngineAcceptsItsDirectory(t *testing.T) {
+	t.Parallel()
+	c := configOf(t.TempDir(), nil)
+	if err := errors.Join(os.MkdirAll(filepath.Join(c.Data, "store", "0"), 0o700), Save(c)); err != nil {
+		t.Fatal(err)
+	}
+	if err := Check(c); (err == nil) != broker.UsesEngine {
+		t.Errorf("the same settings: %v", err)
+	}
+	if err := Check(configOf(c.Data, []change{brokers(3)})); broker.UsesEngine && !errors.Is(err, ErrUnsafe) {
+		t.Errorf("a single broker joins a cluster: %v", err)
 	}
 }
