@@ -1,0 +1,54 @@
+package node_test
+
+import (
+	"slices"
+	"testing"
+
+	"geomq/broker"
+	"geomq/geo"
+	"geomq/internal/testkit/parallel"
+)
+
+// Two of three disks are lost, first while the third broker lags, and then while it runs.
+func TestClusterRecoversAfterLosingMostDisks(t *testing.T) {
+	if !broker.UsesEngine {
+		t.Skip("only the storage engine")
+	}
+	parallel.Long(t)
+	w, brokers := newCluster(t, longOpenWait(t))
+	survivor := brokers[2]
+	replicateEvent := func(at geo.Region, text string) {
+		w.nodes[at].Event(testRecord(text, text))
+		w.awaitEvent("eu-west", "us-east", text)
+	}
+	loseDisks := func(stopped ...geo.Region) {
+		w.wipe(brokers[0])
+		w.wipe(brokers[1])
+		w.start(append(stopped, brokers[:2]...)...)
+		for _, name := range brokers {
+			w.await(name)
+		}
+	}
+	w.publish(w.client(survivor), 10)
+	w.stop(survivor)
+	w.awaitAccepted(w.client(brokers[0]))
+	used := w.publish(w.client(brokers[0]), 20)
+	w.holds("eu-west", orders.Stream(), used)
+	replicateEvent(brokers[0], "missed by the survivor")
+
+	loseDisks(survivor)
+	next := w.awaitAccepted(w.client(brokers[0]))
+	if next <= used {
+		t.Errorf("offset %d was used again", next)
+	}
+	w.holds("eu-west", orders.Stream(), next)
+	w.awaitEvent(survivor, "us-east", "missed by the survivor")
+	replicateEvent(survivor, "after the first loss")
+
+	loseDisks()
+	w.holds("eu-west", orders.Stream(), w.awaitAccepted(w.client(survivor)))
+	replicateEvent(survivor, "after the second loss")
+	if offsets := w.awaitEqual(survivor, "eu-west"); !slices.Equal(offsets[:31], upTo(31)) {
+		t.Errorf("the log has the offsets %v", offsets)
+	}
+}
