@@ -26,6 +26,11 @@
 //
 // The leader of a log also moves it, with its seals, to a shard that has the copies which its definition asks for.
 //
+// # Clusters
+//
+// A Store starts once its Roster knows the brokers, and can serve logs once Join has succeeded. Each start fences the broker's
+// single-copy origins.
+//
 // # Concurrency and failure
 //
 // All types are safe for concurrent use, and work at any broker of a cluster. A change is durable when its call returns, apart from the entries and cursors of a lazy log. A call
