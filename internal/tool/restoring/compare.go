@@ -46,6 +46,15 @@ func (c *checksum) digest(m *entry.Entry) (entry.Digest, error) {
 	return c.hasher.Entry(&e), nil
 }
 
+// subject returns the subject of a log's entry, whatever its stored form. It is empty for any other message.
+func (c *checksum) subject(m *entry.Entry) string {
+	e, is, err := c.form.Entry(m)
+	if !is || err != nil {
+		return ""
+	}
+	return string(e.Subject)
+}
+
 func (c *checksum) add(m *entry.Entry) {
 	digest, err := c.digest(m)
 	if err == nil {
@@ -115,8 +124,11 @@ func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives
 	counts, spans := map[string]int{}, map[string]geo.Range{}
 	note := func(reason string, o geo.Offset) {
 		counts[reason]++
-		spans[reason] = geo.Range{First: cmp.Or(spans[reason].First, o), Last: o}
+		span := spans[reason]
+		spans[reason] = geo.Range{First: min(cmp.Or(span.First, o), o), Last: max(span.Last, o)}
 	}
+	// An entry that a compacted log lacks is missing, unless a newer entry with its key follows.
+	absent := map[string][]geo.Offset{}
 	aged := uint64(0)
 	next, stop := iter.Pull2(c.messages(ctx, s))
 	defer stop()
@@ -127,7 +139,8 @@ func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives
 			switch id, isLog := s.Log(); {
 			case digest(want) == entry.Digest{}:
 			case isLog && id.Compacted():
-				note("superseded by newer entries with their keys", want.Offset)
+				key := got.subject(want)
+				absent[key] = append(absent[key], want.Offset)
 			case isLog:
 				note(missing, want.Offset)
 			case s.settings.MaxAge() > 0 && time.Since(want.When()) >= s.settings.MaxAge():
@@ -149,11 +162,23 @@ func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives
 		if digest(want) != digest(m) {
 			note(altered, m.Offset)
 		}
+		if len(absent) > 0 {
+			key := got.subject(m)
+			for _, o := range absent[key] {
+				note("superseded by newer entries with their keys", o)
+			}
+			delete(absent, key)
+		}
 		want, failed, more = next()
 		return nil
 	})
 	if err == nil {
 		err = skipTo(s.Last + 1)
+	}
+	for _, offsets := range absent {
+		for _, o := range offsets {
+			note(missing, o)
+		}
 	}
 	if s.Role == "" { // more may have expired during the restore
 		s.expired = max(s.expired, aged)

@@ -3,6 +3,7 @@ package restoring
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -99,6 +102,40 @@ func TestCompareNamesEachDifference(t *testing.T) {
 	expect(nil, "its setting description differs", noReader, "it ends at sequence 4 instead of 5")
 	fill(js, 1)
 	expect(nil, "its setting description differs", noReader, "messages altered: 5, in sequences 1…5")
+}
+
+func TestCompactedLogMayLackOnlySupersededEntries(t *testing.T) {
+	ctx := t.Context()
+	id := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "b"}
+	var entries []entry.Entry
+	for i, key := range []string{"old", "only", "old", "last"} {
+		entries = append(entries, entry.Entry{Offset: geo.Offset(i + 1), Time: 1, Subject: []byte("$KV.conf." + key)})
+	}
+	brokerWith := func(entries []entry.Entry) *broker.Broker {
+		b, _ := openBroker(t)
+		log := must.Get(b.OpenReplica(ctx, streams.ReplicaConfig{ID: id}))(t)
+		appender := must.Get(log.Appender(ctx, storage.AppenderConfig{}))(t)
+		skipped := appender.Skip(ctx, entries[0].Offset-1)
+		if err := errors.Join(skipped, appender.Append(ctx, entries), appender.Settle(ctx), appender.Close()); err != nil {
+			t.Fatal(err)
+		}
+		return b
+	}
+	r := Config{Store: must.Get(store.Open(ctx, t.TempDir()))(t)}
+	r.Index = must.Get(backup.Make(ctx, backup.Config{Source: brokerSource{brokerWith(entries)}, Store: r.Store}))(t)
+	all := must.Get(r.streams(&configs.Config{}, true))(t)
+	log := all[slices.IndexFunc(all, func(s *stream) bool { return s.Name == id.Stream() })]
+
+	expected, unexpected, err := r.compareMessages(ctx, brokerWith(entries[2:]).Archives(), log)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "1 of 4 messages were removed, in sequences 1: superseded by newer entries with their keys"; !slices.Equal(expected, []string{want}) {
+		t.Errorf("expected differences %q, want %q", expected, want)
+	}
+	if want := "messages missing: 1, in sequences 2"; !slices.Equal(unexpected, []string{want}) {
+		t.Errorf("unexpected differences %q, want %q", unexpected, want)
+	}
 }
 
 // TestSourceSkipsSequencesThatItsMirrorHas covers a mirror that is backed up after its source has grown.
