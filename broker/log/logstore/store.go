@@ -98,7 +98,11 @@ func (s *Store) Start(ctx context.Context) error {
 		cfg.Removed = s.cfg.Roster.Removed
 	}
 	s.admitting.Store(!s.clustered())
-	e, err := engine.Open(ctx, withinBudget(s.cfg.Memory, cfg))
+	cfg, err := withinDisk(dir, withinBudget(s.cfg.Memory, cfg))
+	if err != nil {
+		return err
+	}
+	e, err := engine.Open(ctx, cfg)
 	if err != nil {
 		return err
 	}

@@ -1,9 +1,16 @@
 package logstore
 
 import (
+	"cmp"
+	"fmt"
+	"syscall"
+
 	"geomq/broker/store/engine"
+	"geomq/internal/sys"
 	"geomq/internal/sys/membudget"
 )
+
+const maxCheckpointBytes = 32 << 20
 
 // withinBudget sizes the engine's buffers for a memory budget, which may be nil.
 func withinBudget(budget *membudget.Budget, cfg engine.Config) engine.Config {
@@ -11,12 +18,24 @@ func withinBudget(budget *membudget.Budget, cfg engine.Config) engine.Config {
 		return cfg
 	}
 	cfg.CacheBytes = min(budget.Bytes()/16, 256<<20)
-	cfg.CheckpointBytes = min(budget.Bytes()/32, 32<<20) // it bounds the entries that are only in memory
+	cfg.CheckpointBytes = min(budget.Bytes()/32, maxCheckpointBytes) // it bounds the entries that are only in memory
 	// Package backpressure slows producers down at their share of the budget. The engine refuses them only if that has not sufficed.
 	limit := int(max(4*budget.Publishes(), 128<<20))
 	cfg.Publish.PartLimit = limit
 	cfg.Publish.ShardLimit = limit
 	return cfg
+}
+
+// withinDisk scales the space that the engine reserves to a small volume, which it would otherwise consider full from the start.
+func withinDisk(dir string, cfg engine.Config) (engine.Config, error) {
+	var stat syscall.Statfs_t
+	if err := syscall.Statfs(dir, &stat); err != nil {
+		return cfg, fmt.Errorf("get the size of the volume of %s: %w", dir, err)
+	}
+	size := int64(stat.Blocks) * int64(sys.BlockSize(&stat))
+	cfg.CheckpointBytes = min(cmp.Or(cfg.CheckpointBytes, maxCheckpointBytes), max(size/512, 1<<20))
+	cfg.MinFree = min(size/64, 256<<20)
+	return cfg, nil
 }
 
 // Queued returns the size of the publishes that wait for their commit at this broker.
