@@ -242,7 +242,7 @@ func TestFailedRestartCanBeRetried(t *testing.T) {
 // The storage engine opens its files again by itself. It knows that the failed write was not acknowledged, so nothing is unclean.
 func TestLogContinuesAfterFailedWrite(t *testing.T) {
 	if !UsesEngine {
-		t.Skip("JetStream has to be restarted")
+		t.Skip("only the storage engine recovers without a restart")
 	}
 	if parallel.Isolate(t) {
 		return

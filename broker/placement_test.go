@@ -20,7 +20,7 @@ import (
 
 func TestLogKeepsItsConsumerAndSealsWhenItsCopiesChange(t *testing.T) {
 	if !UsesEngine {
-		t.Skip("it tests the moves of the storage engine")
+		t.Skip("only the storage engine moves parts between shards")
 	}
 	t.Parallel()
 	brokers := openCluster(t)
