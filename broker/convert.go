@@ -67,8 +67,10 @@ func (h *conversionHost) Start(ctx context.Context) (*logstore.Store, error) {
 }
 
 func (h *conversionHost) Join(ctx context.Context) error {
-	if roster := h.b.roster; roster != nil && roster.Check() != nil {
-		return roster.Check()
+	if h.b.roster != nil {
+		if err := h.b.roster.Check(); err != nil {
+			return err
+		}
 	}
 	return h.store.Start(context.WithoutCancel(ctx))
 }
