@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 )
 
@@ -26,5 +27,17 @@ func (h holeReasons) Explained(ctx context.Context, id geo.CommitLog) (geo.Range
 }
 
 func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
-	h.b.blocks.Suspect(id.Stream(), offset)
+	h.b.Suspect(id, offset)
 }
+
+// Suspect has the entries around an offset of this broker's copy checked and repaired.
+func (b *Broker) Suspect(id geo.CommitLog, offset geo.Offset) {
+	if b.store != nil {
+		b.store.Suspect(id)
+		return
+	}
+	b.blocks.Suspect(id.Stream(), offset)
+}
+
+// Store returns the storage of the logs, which is nil unless UsesEngine.
+func (b *Broker) Store() *logstore.Store { return b.store }

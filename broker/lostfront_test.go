@@ -53,6 +53,9 @@ func (f *frontLog) publish(more func(sent int) bool) {
 
 // A log that has lost its oldest file must not look trimmed, whatever its retention and however old its index.
 func TestLostOldestFileIsToldFromRetention(t *testing.T) {
+	if UsesEngine {
+		t.Skip("only JetStream's store takes lost oldest entries for trimmed ones")
+	}
 	skipOnEngine(t, "block files")
 	t.Parallel()
 	five := func(_ *frontLog, sent int) bool { return sent < 5 }
@@ -109,6 +112,9 @@ func TestLostOldestFileIsToldFromRetention(t *testing.T) {
 
 // A log that loses its only file while its index survives must not look empty at its old end, as if it had been purged.
 func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
+	if UsesEngine {
+		t.Skip("only JetStream's store takes lost oldest entries for trimmed ones")
+	}
 	skipOnEngine(t, "block files")
 	t.Parallel()
 	f := &frontLog{T: t, cfg: testConfig(t, "us-east"), log: streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}}
@@ -129,6 +135,9 @@ func TestLostOnlyFileDoesNotLookTrimmed(t *testing.T) {
 
 // While the broker is down, the oldest file is lost, and only its first message expires.
 func TestLostOldestFileIsToldFromExpiry(t *testing.T) {
+	if UsesEngine {
+		t.Skip("only JetStream's store takes lost oldest entries for trimmed ones")
+	}
 	skipOnEngine(t, "block files")
 	t.Parallel()
 	const maxAge = time.Hour

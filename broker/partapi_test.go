@@ -26,6 +26,7 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
+	"geomq/broker/store/storetest"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys/membudget"
@@ -286,6 +287,14 @@ func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *
 	entries[1499].Subject = []byte("orders.lone")
 	entries[1499].Body = []byte("the lone body")
 	produce(t, openOrigin(t, b), entries)
+	if UsesEngine && damage == nil {
+		must.NoError(t, b.store.Discard(t.Context(), orders, geo.Ranges{{First: 1500, Last: 1500}}))
+		return b, node
+	}
+	if UsesEngine {
+		storetest.Lose(t, orders, geo.Ranges{{First: 1500, Last: 1500}}, storetest.Broker{Data: cfg.Data, Store: b.store})
+		return b, node
+	}
 	if damage == nil {
 		must.Get(must.Get(b.api.LocalStore(orders.Stream()))(t).RemoveMsg(1500))(t)
 		return b, node
@@ -474,8 +483,12 @@ func TestRepeatedGetDoesNotPassACorruptSubject(t *testing.T) {
 	entries[10].Subject = []byte("orders.twice")
 	produce(t, openOrigin(t, b), entries)
 	b.Close()
-	path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "2.blk")
-	must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("twice"), []byte("twicx"), 1), 0o600))
+	if UsesEngine {
+		storetest.Corrupt(t, cfg.Data, orders, 11)
+	} else {
+		path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "2.blk")
+		must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("twice"), []byte("twicx"), 1), 0o600))
+	}
 	nc := connect(t, openBroker(t, cfg))
 	for range 20 {
 		if got := directGet(t, nc, ".orders.twice", "")[0].Header; got.Get("Status") != "500" {

@@ -14,9 +14,11 @@ import (
 	"geomq/broker/log/storage"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/store/storetest"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -168,6 +170,12 @@ func TestReaderSkipsCorruptEntry(t *testing.T) {
 	}
 	appendAll(t, l, storage.AppenderConfig{}, all)
 	b.Close()
+	if UsesEngine {
+		lost := geo.OffsetsOf(geo.Ranges{storetest.Corrupt(t, cfg.Data, orders, 500)})
+		l = must.Get(openBroker(t, cfg).Lookup(deadline(t), orders))(t)
+		sameEntries(t, upTo(t, replayed(t, l, 1), 6000), except(all, lost...))
+		return
+	}
 	block := filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "1.blk")
 	data, err := os.ReadFile(block)
 	if err != nil {

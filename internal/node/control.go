@@ -82,7 +82,7 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 		return false
 	case control.LogConfirmation, control.LogAdmitted:
 		d.components.confirmations.Read(r)
-	case control.LogEpoch, control.ClientStreamsLost, control.LossAccepted:
+	case control.LogEpoch, control.ClientStreamsLost, control.LogDamaged, control.FileRepaired, control.LossAccepted:
 		d.components.losses.Read(r)
 	case control.RegionState:
 		d.components.failover.Read(d.region, r)

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -113,6 +114,9 @@ func (w *deployment) awaitChecked(region geo.Region) {
 
 // With broker.rebuild_whole_logs, a replica with a hole is rebuilt automatically, but only if a power cut can explain the hole.
 func TestReplicaWithHoleIsRebuilt(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store rebuilds a replica because of a hole")
+	}
 	parallel.RunInShort(t)
 	t.Parallel()
 	w := newFilled(t, wholeLogs)
@@ -143,6 +147,9 @@ func TestReplicaWithHoleIsRebuilt(t *testing.T) {
 // A replica is rebuilt from another complete replica, but not from one that has its own hole and is recovering at the
 // same time.
 func TestHoleRepairWhileOriginIsDown(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store rebuilds a replica because of a hole")
+	}
 	t.Parallel()
 	w := newFilled(t, wholeLogs)
 	w.stop("us-east")
@@ -173,6 +180,9 @@ func TestHoleRepairWhileOriginIsDown(t *testing.T) {
 // Without another region, nothing is removed and the status explains the wait. The replica is rebuilt when a region
 // returns, even after a crash that lost its metadata.
 func TestHoleRepairWaitsForAnotherRegion(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store rebuilds a replica because of a hole")
+	}
 	t.Parallel()
 	w := newFilled(t, wholeLogs)
 	testkit.Await(t, startTimeout, func(context.Context) error { // a new log queries all regions first
@@ -246,7 +256,11 @@ func TestHoleInAllHoldersIsKept(t *testing.T) {
 	}
 	w.hole("eu-west", true, one(300))
 	w.up("eu-west")
-	w.awaitProblem("eu-west", "us-east: the replica is left as it is, because that region is missing them too")
+	if broker.UsesEngine {
+		w.awaitEvent("eu-west", "eu-west", "could not be restored: no other holder has them")
+	} else {
+		w.awaitProblem("eu-west", "us-east: the replica is left as it is, because that region is missing them too")
+	}
 	w.holds("eu-west", "ORDERS@us-east", w.publish(w.client("us-east"), 10))
 	if n := len(w.held("eu-west")); n != 909 || w.repaired("eu-west") {
 		t.Errorf("the replica was rebuilt needlessly, and has %d entries", n)
@@ -256,6 +270,9 @@ func TestHoleInAllHoldersIsKept(t *testing.T) {
 // The replica also has an entry that conflicts with its origin. An operator must decide, so nothing is removed and the
 // conflict is reported.
 func TestConflictPreventsHoleRepair(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store rebuilds a replica because of a hole")
+	}
 	t.Parallel()
 	w := newFilled(t, wholeLogs)
 	w.forgeConflict("eu-west")
@@ -269,6 +286,9 @@ func TestConflictPreventsHoleRepair(t *testing.T) {
 
 // An empty oldest block looks like a trimmed prefix. The origin knows whether the log was trimmed.
 func TestLostPrefixIsRepaired(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store takes lost oldest entries for trimmed ones")
+	}
 	t.Parallel()
 	w := newFilled(t)
 	ctx := t.Context()

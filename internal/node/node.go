@@ -66,6 +66,7 @@ type Node struct {
 
 	// open creates these.
 	integrity *integrity.Checker
+	parts     *integrity.Parts // nil unless broker.UsesEngine
 	endpoints endpoints
 	responder *responder
 

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"time"
 
+	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/upgrade"
 	"geomq/geo"
@@ -45,9 +47,14 @@ func (n *Node) open(ctx context.Context) error {
 	if err == nil {
 		unloaded, err = n.prepareDataDir()
 	}
+	setAside := logstore.SetAside(n.cfg.Data)
 	var blocked []geo.Topic
 	if err == nil {
 		blocked, err = n.openStore(ctx)
+	}
+	if err == nil {
+		n.shared.Store = n.newStore()
+		err = n.recoverParts(ctx, setAside)
 	}
 	if err == nil {
 		err = n.openComponents(ctx, unloaded, blocked)
@@ -177,11 +184,22 @@ func (n *Node) repairFiles() error {
 	return err
 }
 
+// recoverParts recovers damaged seals and journals. setAside has what the storage engine had set aside before this start.
+func (n *Node) recoverParts(ctx context.Context, setAside []string) error {
+	if !broker.UsesEngine {
+		return nil
+	}
+	n.parts = integrity.NewParts(integrity.PartsConfig{
+		Data: n.cfg.Data, Region: n.cfg.Region, Logs: n.shared.Store, Marker: n.shared.DataDir.Marker, Limiter: n.scrubLimiter,
+		SetAside: setAside, Events: n.events, Log: n.log,
+	})
+	return n.parts.Recover(ctx)
+}
+
 // openComponents creates the components and the worker of each log. The order matters: a component must be created
 // after its dependencies, except for those that closeCycles sets.
 func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, blocked []geo.Topic) (err error) {
 	c := n.components
-	n.shared.Store = n.newStore()
 	c.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients, Decisions: &n.metadata.decisions})
 	c.duplicates = recovery.NewDuplicateGuard(&n.shared)
 	c.placement = placement.NewReconciler(placement.ReconcilerDeps{Shared: &n.shared, Balancer: c.balancer})

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
@@ -310,16 +311,21 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 	w.publish(w.client("us-east"), 900)
 	w.holds("eu-west", "ORDERS@us-east", 900)
 	w.forgeConflict("eu-west")
-	w.stop("eu-west")
-	w.corrupt("eu-west", "message 799")
-	w.start("eu-west")
-	w.await("eu-west")
+	unreadable := "800"
+	if broker.UsesEngine { // an entry after the conflict is not repaired
+		unreadable = "701"
+		w.damage(orders, one(701), "eu-west")
+	} else {
+		w.stop("eu-west")
+		w.corrupt("eu-west", "message 799")
+		w.up("eu-west")
+	}
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
 	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	for _, op.DryRun = range []bool{true, false} {
 		outcome, err := eu.Repair(ctx, op, ignoreSteps)
 		wantOutcome(t, 1)(outcome, err)
-		if !strings.Contains(outcome.Text, "898 entries are the same there, 1 that only") || !strings.Contains(outcome.Text, "1 can't be read here: offsets 800") {
+		if !strings.Contains(outcome.Text, "898 entries are the same there, 1 that only") || !strings.Contains(outcome.Text, "1 can't be read here: offsets "+unreadable) {
 			t.Errorf("it reports %q", outcome.Text)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -72,6 +73,9 @@ func TestScrubReplacesCorruptEntry(t *testing.T) {
 // With broker.rebuild_whole_logs, the scrubber reports a corrupt block. Another holder's copy is served in its place, and a
 // repair removes the corruption.
 func TestScrubDetectsCorruptBlock(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store has patches")
+	}
 	t.Parallel()
 	w := newDeployment(t, wholeLogs, "us-east", "eu-west", "ap-south")
 	w.setFree("ap-south", 8) // pauses its links

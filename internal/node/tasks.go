@@ -101,6 +101,9 @@ func (n *Node) startWork(g *taskGroup) {
 	g.start(c.broadcast.Run)
 	g.start(c.leafs.Run)
 	g.start(func(ctx context.Context) { n.integrity.Run(ctx, n.restart.Request) })
+	if n.parts != nil {
+		g.start(func(ctx context.Context) { n.parts.Run(ctx, n.restart.Request) })
+	}
 	g.start(reloads.follow)
 	g.start(n.agreement.Run)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -55,6 +56,9 @@ func (w *deployment) awaitUnloadable(text func() string) {
 
 // A torn checksum file has no effect, at the origin or at the replica.
 func TestTornStreamChecksum(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store has a file with a log's configuration")
+	}
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	last := w.publish(w.client("us-east"), 50)
@@ -71,6 +75,9 @@ func TestTornStreamChecksum(t *testing.T) {
 
 // A replica with a torn configuration is not recreated. The link reports a remedy, which works.
 func TestTornReplicaConfiguration(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store has a file with a log's configuration")
+	}
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	last := w.publish(w.client("us-east"), 50)
@@ -95,6 +102,9 @@ func TestTornReplicaConfiguration(t *testing.T) {
 // An origin with a torn configuration stays closed instead of starting empty. It is recovered once its directory is
 // moved away.
 func TestTornOriginConfiguration(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store has a file with a log's configuration")
+	}
 	t.Parallel()
 	address := testkit.FreePort(t)
 	w := newDeployment(t, func(cfg *configs.Config) {

@@ -14,6 +14,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/internal/testkit"
 )
@@ -37,17 +39,20 @@ func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
 					t.Fatal(err)
 				}
 				block := 0
-				for name, damage := range blockDamages {
-					file := fullBlocks(t, r, region, "us-east")[block]
-					if data, _ := os.ReadFile(file); strings.HasPrefix(string(data), "cmp") != compressed {
-						t.Fatalf("%s is compressed: %t", file, !compressed)
+				for name := range blockDamages {
+					if !broker.UsesEngine {
+						file := fullBlocks(t, r, region, "us-east")[block]
+						if data, _ := os.ReadFile(file); strings.HasPrefix(string(data), "cmp") != compressed {
+							t.Fatalf("%s is compressed: %t", file, !compressed)
+						}
 					}
-					if block++; block == 2 {
-						r.Kill(t, region)
+					if block == 1 {
+						killAfterCheckpoint(t, r, region)
 					} else {
 						shutDown(t, r, region)
 					}
-					damage(t, file, 3_000_001)
+					damageBlock(t, r, region, block, name, 3_000_001)
+					block++
 					path := r.path(t, region, other).Open(0)
 					r.Restart(t, region)
 					verified(t, r)
@@ -83,7 +88,7 @@ func TestSlowBlocksAreRepairedAcrossEpochs(t *testing.T) {
 	r.Restart(t, "us-east")
 	for region, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
 		shutDown(t, r, region)
-		blockDamages["lost file"](t, fullBlocks(t, r, region, "us-east")[1], 0)
+		damageBlock(t, r, region, 1, "lost file", 0)
 		r.Restart(t, region)
 		awaitCommandText(t, r, region, restoredText+other, true, "events")
 	}
@@ -108,8 +113,14 @@ func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
 	for _, region := range r.All() {
 		shutDown(t, r, region.Name)
 	}
-	blockDamages["truncated file"](t, fullBlocks(t, r, "us-east", "us-east")[0], 4<<20)
-	blockDamages["truncated file"](t, fullBlocks(t, r, "eu-west", "us-east")[0], 6<<20)
+	if broker.UsesEngine {
+		storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 400)
+		storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 700)
+		storetest.Corrupt(t, r.site(t, "eu-west").data, eastLog, 700)
+	} else {
+		damageBlock(t, r, "us-east", 0, "truncated file", 4<<20)
+		damageBlock(t, r, "eu-west", 0, "truncated file", 6<<20)
+	}
 	r.Restart(t, "us-east")
 	r.Restart(t, "eu-west")
 	command := func(args ...string) (string, int) {
@@ -156,16 +167,20 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	shutDown(t, r, followers[1])
 	fillAt(t, r.site(t, r.Master(t, "us-east")).Region, h, 251, 350, largeBody)
 	shutDown(t, r, leader)
-	blockDamages["lost file"](t, fullBlocks(t, r, leader, "us-east")[1], 0)
+	damageBlock(t, r, leader, 1, "lost file", 0)
 	r.Restart(t, leader)
-	awaitLogged(t, r, leader, restoredText+followers[0])
+	source, flipped := followers[0], "1 entry of "
+	if broker.UsesEngine {
+		source, flipped = "other brokers", "entries of "
+	}
+	awaitLogged(t, r, leader, restoredText+source)
 	r.Restart(t, followers[1])
 	inSync(t, r, followers[1])
 
 	shutDown(t, r, followers[0])
-	blockDamages["flipped bit"](t, fullBlocks(t, r, followers[0], "us-east")[1], 3_000_001)
+	damageBlock(t, r, followers[0], 1, "flipped bit", 3_000_001)
 	r.Restart(t, followers[0])
-	awaitLogged(t, r, followers[0], "1 entry of "+stream("us-east"))
+	awaitLogged(t, r, followers[0], flipped+stream("us-east"))
 	awaitRepaired(t, r, h, 350, leader)
 	for _, name := range r.Nodes("us-east") {
 		if output := r.Output(t, name); strings.Contains(output, "is being fetched again") || name == followers[1] && strings.Contains(output, restoredText) {
@@ -176,6 +191,9 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 
 // A follower loses its oldest block file, and the first entries of its next file are deleted while it is down.
 func TestSlowFollowerRestoresLostFrontAfterDeletion(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store takes lost oldest entries for trimmed ones")
+	}
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": 3}})
 	leader := r.Master(t, "us-east")
@@ -183,7 +201,7 @@ func TestSlowFollowerRestoresLostFrontAfterDeletion(t *testing.T) {
 	fillAt(t, r.site(t, leader).Region, holeHistory(), 1, 250, largeBody)
 	inSync(t, r, follower)
 	shutDown(t, r, follower)
-	blockDamages["lost file"](t, fullBlocks(t, r, follower, "us-east")[0], 0)
+	damageBlock(t, r, follower, 0, "lost file", 0)
 	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "71-90", "--yes", "--admin", r.site(t, leader).Admin); code != 0 {
 		t.Fatal(out)
 	}
@@ -201,6 +219,9 @@ func TestSlowGroupWaitsForCorruptEntry(t *testing.T) {
 // A start after a kill reads only the newest block files, unless the node may be in a crash loop. A start after a
 // power cut reads all.
 func TestSlowKilledNodeStartsFromCheckpoint(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store has checkpoints of its index")
+	}
 	t.Parallel()
 	const entries, size = 900, 900 * largeBody
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: func(c *configs.Config) {

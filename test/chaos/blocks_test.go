@@ -11,7 +11,10 @@ import (
 	"strings"
 	"testing"
 
+	"geomq/broker"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/testkit"
 )
 
@@ -100,6 +103,46 @@ func fullBlocks(t testing.TB, r *Regions, node, origin string) []string {
 	return files[:max(len(files)-1, 0)]
 }
 
+// blockEntries is about the number of entries in a block file.
+const blockEntries = 80
+
+// damageBlock damages a full block file of us-east's log at a node. With the storage engine, it corrupts the chunks that begin in the
+// offsets which that file would lose.
+func damageBlock(t testing.TB, r *Regions, node string, block int, how string, choice int) {
+	t.Helper()
+	if !broker.UsesEngine {
+		blockDamages[how](t, fullBlocks(t, r, node, "us-east")[block], choice)
+		return
+	}
+	data := r.site(t, node).data
+	offsets := geo.Range{First: geo.Offset(block*blockEntries + 1), Last: geo.Offset((block + 1) * blockEntries)}
+	chunks := slices.DeleteFunc(storetest.Chunks(data, eastLog), func(c storetest.Chunk) bool { return !offsets.Contains(c.Offsets.First) })
+	if len(chunks) == 0 {
+		t.Fatalf("no chunk of %s begins at offsets %s", node, offsets)
+	}
+	switch middle := len(chunks) / 2; how {
+	case "flipped bit":
+		chunks = chunks[middle : middle+1]
+	case "truncated file":
+		chunks = chunks[middle:]
+	}
+	for _, c := range chunks {
+		storetest.Corrupt(t, data, eastLog, c.Offsets.First)
+	}
+}
+
+var eastLog = geo.CommitLog{Log: Log, Queue: geo.SoleQueue, Origin: "us-east"}
+
+// killAfterCheckpoint kills a node whose WAL cannot restore the entries of its segments.
+func killAfterCheckpoint(t testing.TB, r *Regions, node string) {
+	t.Helper()
+	if broker.UsesEngine {
+		shutDown(t, r, node)
+		r.Restart(t, node)
+	}
+	r.Kill(t, node)
+}
+
 // shutDown stops a node cleanly.
 func shutDown(t testing.TB, r *Regions, node string) {
 	t.Helper()
@@ -123,7 +166,7 @@ func TestLostOldestBlockIsRestored(t *testing.T) {
 		t.Fatal(out)
 	}
 	shutDown(t, r, "us-east")
-	blockDamages["lost file"](t, fullBlocks(t, r, "us-east", "us-east")[0], 0)
+	damageBlock(t, r, "us-east", 0, "lost file", 0)
 	r.Restart(t, "us-east")
 	awaitCommandText(t, r, "us-east", "is missing entries for no recorded reason", true, "status")
 	shutDown(t, r, "us-east") // the index now begins after the hole
@@ -153,7 +196,7 @@ func TestPurgeOfLogWithHoleIsIncomplete(t *testing.T) {
 			holds(t, r, h, "eu-west", 240)
 			r.Kill(t, "eu-west")
 			shutDown(t, r, "us-east")
-			blockDamages["lost file"](t, fullBlocks(t, r, "us-east", "us-east")[block], 0)
+			damageBlock(t, r, "us-east", block, "lost file", 0)
 			r.Restart(t, "us-east")
 			purge := []string{"log", "purge", stream("us-east"), "--subject", "orders.>", "--yes", "--admin", r.admin("us-east")}
 			if out, code := testkit.Run(t, purge...); code != 1 || !strings.Contains(out, "may match too") || countEntries(t, r, "us-east") > 0 {
@@ -202,7 +245,7 @@ func TestBackupOfLogWithHoleFails(t *testing.T) {
 				t.Fatal(out)
 			}
 			shutDown(t, r, "us-east")
-			blockDamages["lost file"](t, fullBlocks(t, r, "us-east", "us-east")[block], 0)
+			damageBlock(t, r, "us-east", block, "lost file", 0)
 			r.Restart(t, "us-east")
 			const report = "were missing when the backup was made"
 			for _, command := range [][]string{backUp, {"restore", dir, filepath.Join(t.TempDir(), "copy")}} {

@@ -11,6 +11,8 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/internal/testkit"
 )
@@ -84,6 +86,9 @@ func makeLeader(t *testing.T, r *Regions, load *Workload, broker string) {
 func damage(t *testing.T, s *site) {
 	t.Helper()
 	path := filepath.Join(s.data, "jetstream", "APP", "streams", stream("us-east"), "msgs", "1.blk")
+	if broker.UsesEngine {
+		path = storetest.Find(t, s.data, eastLog, 1)[0].Path
+	}
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

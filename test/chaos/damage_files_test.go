@@ -16,6 +16,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"geomq/broker/store/storetest"
+	"geomq/geo"
 )
 
 const sectorSize = 512
@@ -39,6 +42,10 @@ var fileDamages = map[string]func(t testing.TB, path string, choice int){
 func filesByKind(t testing.TB, data, region string) map[string][]string {
 	t.Helper()
 	kinds := map[string][]string{}
+	parts := map[string]geo.CommitLog{}
+	for id, dir := range storetest.Parts(data) {
+		parts[dir] = id
+	}
 	err := filepath.WalkDir(data, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return ignoreNotExist(err) // a running node removes files
@@ -46,6 +53,12 @@ func filesByKind(t testing.TB, data, region string) map[string][]string {
 		name := strings.TrimPrefix(path, data+"/")
 		if strings.HasSuffix(name, ".blk") && isNewestBlock(path) {
 			name = filepath.Join(filepath.Dir(name), "newest.blk")
+		}
+		if dir, isIDs := strings.CutSuffix(filepath.Dir(path), ".ids"); parts[dir] != (geo.CommitLog{}) {
+			name = parts[dir].Stream() + "/entries/segment" + filepath.Ext(path)
+			if isIDs {
+				name = parts[dir].Stream() + "/ids/segment" + filepath.Ext(path)
+			}
 		}
 		kind := kindOfFile(name, region)
 		kinds[kind] = append(kinds[kind], path)
@@ -76,6 +89,8 @@ var variableParts = []struct {
 	{regexp.MustCompile(`^jetstream/APP/streams/`), ""},
 	{regexp.MustCompile(`^jetstream/SYS/_js_/([SC])-[^/]+`), "raft/$1"},
 	{regexp.MustCompile(`^jetstream/SYS/_js_/`), "raft/"},
+	{regexp.MustCompile(`^store/r\d+-[0-9a-f]+`), "store/replicated"},
+	{regexp.MustCompile(`/wal/[0-9a-f-]{8,}`), "/wal/N"},
 	{regexp.MustCompile(`^(notes|spares)/.*`), "$1"},
 	{regexp.MustCompile(`^.*/obs/[^/]+/`), "consumer/"},
 	{regexp.MustCompile(`^` + Log + `@`), "log@"},

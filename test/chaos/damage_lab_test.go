@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/internal/testkit"
 )
@@ -136,6 +137,9 @@ func (l *damageLab) fill() {
 	if l.plan.large {
 		size = 8 << 10
 	}
+	if l.plan.large && broker.UsesEngine {
+		size = 40 << 10 // only a full segment has an index and a summary
+	}
 	for batch := range damageBatches {
 		l.consume()
 		l.publish(long, damageBatch, size)
@@ -151,7 +155,22 @@ func (l *damageLab) fill() {
 		l.purge(short)
 	}
 	l.await("both regions have the seals", l.checkSeals)
+	if broker.UsesEngine {
+		l.checkpoint()
+	}
 	l.await("the copies are equal before the damage", l.checkCopies)
+}
+
+// checkpoint restarts the nodes of the victim's region, which moves all parts into segments. It then adds entries that only the WAL has.
+func (l *damageLab) checkpoint() {
+	for _, node := range l.regions.Nodes(l.plan.region) {
+		shutDown(l.t, l.regions, node)
+		l.regions.Restart(l.t, node)
+	}
+	for _, log := range l.logs {
+		l.publish(log, 20, 100)
+	}
+	l.putKeys()
 }
 
 func (l *damageLab) pickVictim() string {

@@ -19,8 +19,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/broker/server/datadir"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -278,6 +281,10 @@ func (l *largeLog) repairBlock() string {
 	files, err := filepath.Glob(filepath.Join(dir, "*.blk"))
 	must.NoError(l, err)
 	lost := filepath.Join(dir, fmt.Sprintf("%d.blk", len(files)/2))
+	if broker.UsesEngine {
+		chunks := storetest.Chunks(l.site(largeOrigin).data, must.Get(geo.ParseCommitLog(stream(largeOrigin)))(l))
+		lost = chunks[len(chunks)/2].Path
+	}
 	info, err := os.Stat(lost)
 	must.NoError(l, errors.Join(err, os.Remove(lost)))
 	path := l.regions.path(l, largeOrigin, largeReplica).Open(0)

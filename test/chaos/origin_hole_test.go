@@ -13,6 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -20,12 +22,17 @@ import (
 
 // A power cut may truncate an older block file while a newer one survives, which leaves a hole in the log. The size
 // limit in smallBlocks makes JetStream use its smallest blocks, each holding about ninety entries of holeBody bytes.
-const (
-	holeBody = 250
-	holeKey  = "hole-%d"
-)
+// The storage engine has as many of them in a chunk.
+const holeKey = "hole-%d"
 
-func smallBlocks(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 127_000 }
+var holeBody, holeRetention = func() (int, configs.Bytes) {
+	if broker.UsesEngine {
+		return 2850, 1_150_000
+	}
+	return 250, 127_000
+}()
+
+func smallBlocks(c *configs.Config) { c.Logs[0].Retention.MaxBytes = holeRetention }
 
 // wholeLogs is like smallBlocks, and makes nodes rebuild a log instead of repairing its blocks.
 func wholeLogs(c *configs.Config) {
@@ -68,8 +75,21 @@ func fillAt(t *testing.T, node Region, h *History, first, last, size int) {
 // punchHole simulates a power cut in us-east that loses only the end of the log's first block file and its index.
 func punchHole(t *testing.T, r *Regions, h *History) {
 	t.Helper()
-	r.Kill(t, "us-east")
+	killAfterCheckpoint(t, r, "us-east")
 	data := r.site(t, "us-east").data
+	if broker.UsesEngine {
+		storetest.Corrupt(t, data, eastLog, 1)
+	} else {
+		truncateOldestBlock(t, data)
+	}
+	if err := reboot(data); err != nil {
+		t.Fatal(err)
+	}
+	h.RecordDiskLoss("us-east", time.Time{})
+}
+
+func truncateOldestBlock(t *testing.T, data string) {
+	t.Helper()
 	msgs := filepath.Join(data, "jetstream", "APP", "streams", stream("us-east"), "msgs")
 	blocks, err := filepath.Glob(filepath.Join(msgs, "*.blk"))
 	if err != nil || len(blocks) < 3 {
@@ -86,10 +106,6 @@ func punchHole(t *testing.T, r *Regions, h *History) {
 	if err := ignoreNotExist(os.Remove(filepath.Join(msgs, "index.db"))); err != nil {
 		t.Fatal(err)
 	}
-	if err := reboot(data); err != nil {
-		t.Fatal(err)
-	}
-	h.RecordDiskLoss("us-east", time.Time{})
 }
 
 // awaitEqual waits until every region holds the same n entries, and checks them.
@@ -216,6 +232,9 @@ func TestUnrecoverableHoleIsReported(t *testing.T) {
 
 // The origin is killed twice during its rebuild, with the same final result.
 func TestOriginKilledDuringRebuild(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store rebuilds an origin because of a hole")
+	}
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) { c.Broker.RebuildWholeLogs = true }})
 	h := holeHistory()

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/internal/admin/api"
 )
@@ -25,6 +26,10 @@ func tearBlock(t *testing.T, r *Regions, region string, block int) {
 
 func cutBlock(t *testing.T, r *Regions, region string, block int) {
 	t.Helper()
+	if broker.UsesEngine {
+		damageBlock(t, r, region, block-1, "truncated file", 0)
+		return
+	}
 	msgs := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", stream("us-east"), "msgs")
 	if _, err := os.Stat(filepath.Join(msgs, fmt.Sprintf("%d.blk", block+1))); err != nil {
 		t.Fatalf("there is no block after block %d: %v", block, err)
@@ -63,6 +68,9 @@ func startFilledRegions(t *testing.T, rebuild bool) (*Regions, *History) {
 // one survives. With broker.rebuild_whole_logs, the replica is rebuilt from any complete holder, without loss. It is not
 // rebuilt after a mere process crash.
 func TestSlowReplicaWithHoleIsRebuilt(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store rebuilds a replica because of a hole")
+	}
 	t.Parallel()
 	r, h := startFilledRegions(t, true)
 
@@ -120,7 +128,7 @@ func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 	t.Parallel()
 	r, h := startFilledRegions(t, false)
 	for _, region := range r.All() {
-		r.Kill(t, region.Name)
+		killAfterCheckpoint(t, r, region.Name)
 	}
 	h.RecordDiskLoss("us-east", time.Time{})
 	tearBlock(t, r, "us-east", 1)
@@ -129,8 +137,13 @@ func TestSlowHolesEverywhereAfterAPowerCut(t *testing.T) {
 		t.Fatal(err)
 	}
 	r.Restart(t, "eu-west")
+	missingText := missingText
+	if broker.UsesEngine {
+		missingText = "is missing entries"
+	} else {
+		awaitCommandText(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
+	}
 	awaitCommandText(t, r, "eu-west", missingText, true, "status")
-	awaitCommandText(t, r, "eu-west", "as soon as another region is usable", true, "log", "show", stream("us-east"))
 	left := countStored(t, r, "eu-west")
 	if left >= 250 {
 		t.Fatal("eu-west has no hole")

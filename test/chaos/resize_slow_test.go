@@ -15,9 +15,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/copies"
@@ -325,8 +328,12 @@ func TestSlowVerifyFindsCorruptCopyOfFollower(t *testing.T) {
 	})
 	l.operate("broker drain us-east-2")
 	l.verifyBrokers(3)
-	block := filepath.Join(datadir.Stream(l.site(t, "us-east-2").data, ack.Stream), "msgs", "1.blk")
-	editBlock(t, block, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("original"), []byte("modified")) })
+	if broker.UsesEngine {
+		storetest.Corrupt(t, l.site(t, "us-east-2").data, must.Get(geo.ParseCommitLog(ack.Stream))(t), geo.Offset(ack.Sequence))
+	} else {
+		block := filepath.Join(datadir.Stream(l.site(t, "us-east-2").data, ack.Stream), "msgs", "1.blk")
+		editBlock(t, block, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("original"), []byte("modified")) })
+	}
 	l.expect(0, "; not read: ", "verify --brokers=false "+ack.Stream)
 	l.expect(1, "DIFFERENT", "verify "+ack.Stream)
 

@@ -11,7 +11,11 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker"
+	"geomq/broker/log/logstore"
+	"geomq/broker/store/storetest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/testkit"
 )
 
@@ -28,6 +32,10 @@ func zeroSector(t testing.TB, r *Regions, node string, entry int) {
 
 func overwriteAt(t testing.TB, r *Regions, node string, entry int, with []byte) {
 	t.Helper()
+	if broker.UsesEngine {
+		storetest.Corrupt(t, r.site(t, node).data, eastLog, geo.Offset(entry))
+		return
+	}
 	id := fmt.Appendf(nil, holeKey+"\r\n", entry)
 	files, _ := filepath.Glob(filepath.Join(streamDir(t, r, node), "msgs", "*.blk")) // the pattern is valid
 	for _, path := range files {
@@ -61,7 +69,7 @@ func TestBadSectorSparesUnreplicatedEntries(t *testing.T) {
 	holds(t, r, h, "eu-west", 200)
 	r.Kill(t, "eu-west")
 	fill(t, r, h, 201, 240)
-	r.Kill(t, "us-east")
+	killAfterCheckpoint(t, r, "us-east")
 	zeroSector(t, r, "us-east", 100)
 	r.Restart(t, "eu-west")
 	r.Restart(t, "us-east")
@@ -81,7 +89,7 @@ func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
 			holds(t, r, h, "eu-west", 100)
 			r.Kill(t, "eu-west")
 			fill(t, r, h, 101, 240)
-			r.Kill(t, "us-east")
+			killAfterCheckpoint(t, r, "us-east")
 			zeroSector(t, r, "us-east", entry)
 			r.Restart(t, "eu-west")
 			r.Restart(t, "us-east")
@@ -89,7 +97,10 @@ func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
 			if offset := nextOffset(t, r); offset <= 240 {
 				t.Errorf("I4: offset %d was acknowledged again", offset)
 			}
-			const destroyed = 4096/holeBody + 1 // at most
+			destroyed := 4096/holeBody + 1 // at most
+			if broker.UsesEngine {
+				destroyed = 256<<10/holeBody + 1 // a chunk
+			}
 			testkit.Await(t, convergeTimeout, func(context.Context) error {
 				if n := countEntries(t, r, "eu-west"); n < 241-destroyed {
 					return fmt.Errorf("I14: only %d entries were replicated", n)
@@ -185,7 +196,11 @@ func TestReplicaWithoutFilesResumes(t *testing.T) {
 	}
 	awaitCount(140)
 	shutDown(t, r, "eu-west")
-	if err := os.RemoveAll(filepath.Join(streamDir(t, r, "eu-west"), "msgs")); err != nil {
+	files := filepath.Join(streamDir(t, r, "eu-west"), "msgs")
+	if broker.UsesEngine {
+		files = storetest.Parts(r.site(t, "eu-west").data)[eastLog]
+	}
+	if err := os.RemoveAll(files); err != nil {
 		t.Fatal(err)
 	}
 	fill(t, r, h, 241, 250)
@@ -196,6 +211,9 @@ func TestReplicaWithoutFilesResumes(t *testing.T) {
 
 // The only file of a running origin is removed. The server keeps writing to it, so it must be saved before it is closed.
 func TestRemovedOpenFileIsWrittenAgain(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store writes a removed file again")
+	}
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east"}})
 	h := holeHistory()
@@ -216,7 +234,12 @@ func TestFileCutShortAfterKillReusesNoOffset(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east"}})
 	fill(t, r, holeHistory(), 1, 50)
 	r.Kill(t, "us-east")
-	editBlock(t, filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk"), func(data []byte) []byte { return data[:(len(data)-100)|1] })
+	path := filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk")
+	if broker.UsesEngine {
+		files, _ := filepath.Glob(filepath.Join(logstore.Dir(r.site(t, "us-east").data), "local", "wal", "*.wal")) // the pattern is valid
+		path = files[len(files)-1]
+	}
+	editBlock(t, path, func(data []byte) []byte { return data[:(len(data)-100)|1] })
 	r.Restart(t, "us-east")
 	if offset := nextOffset(t, r); offset <= 50 {
 		t.Errorf("I4: offset %d was acknowledged again", offset)

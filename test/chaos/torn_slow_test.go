@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker"
 	"geomq/internal/testkit"
 )
 
@@ -18,6 +19,9 @@ import (
 // creation, leaves a stream that no longer loads. For each stream of a log, at the origin and at the replica, the log
 // must work after the restart and after the next one.
 func TestSlowKillDuringStreamCreation(t *testing.T) {
+	if broker.UsesEngine {
+		t.Skip("only JetStream's store has a file with a log's checksum")
+	}
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	h, written := NewHistory(), 0

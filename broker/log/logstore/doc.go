@@ -31,6 +31,12 @@
 // A Store starts once its Roster knows the brokers, and can serve logs once Join has succeeded. Each start fences the broker's
 // single-copy origins.
 //
+// # Damage
+//
+// The engine records the damage that any read finds, and repairs it from the other brokers. The node does the rest. It scrubs each
+// [Copy], puts entries from other holders in place with [Store.Restore], and turns a recorded loss into a hole with [Store.Discard].
+// No other holder has the seals and journals, so [Store.Recover] drops what all their copies have lost.
+//
 // # Concurrency and failure
 //
 // All types are safe for concurrent use, and work at any broker of a cluster. A change is durable when its call returns, apart from the entries and cursors of a lazy log. A call

@@ -65,6 +65,8 @@ func (s *Store) Trim(ctx context.Context, id geo.CommitLog, first geo.Offset) er
 
 // trimHole removes the hole with which a part begins, if there is one.
 func (s *Store) trimHole(ctx context.Context, id geo.CommitLog) error {
+	s.replacing.RLock()
+	defer s.replacing.RUnlock()
 	front, err := s.read(ctx, engine.Query{Part: id, From: 1})
 	if err != nil || len(front.Passed) == 0 {
 		return err
@@ -88,14 +90,8 @@ func (s *Store) Holes(id geo.CommitLog) Holes { return Holes{s, id} }
 // The caller must record the reason first.
 func (h Holes) DeleteEntries(ctx context.Context, offsets []geo.Offset) error {
 	offsets = slices.DeleteFunc(slices.Clone(offsets), func(offset geo.Offset) bool { return offset == 0 })
-	if len(offsets) == 0 {
-		return nil
-	}
 	slices.Sort(offsets)
-	if err := h.store.do(ctx, engine.Request{Part: h.id, Delete: geo.RangesOf(slices.Compact(offsets))}); err != nil {
-		return err
-	}
-	return h.store.trimHole(ctx, h.id)
+	return h.store.Discard(ctx, h.id, geo.RangesOf(slices.Compact(offsets)))
 }
 
 // Missing returns the offsets in r, within the log's extent, that have no entry or are known to be damaged.

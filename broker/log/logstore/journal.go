@@ -17,6 +17,7 @@ import (
 	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/geo/entry"
+	"geomq/internal/sys"
 )
 
 const (
@@ -45,7 +46,7 @@ func (s *Store) OpenJournal(ctx context.Context, name string, maxData int) (*Jou
 	if strings.HasPrefix(storage.JournalStream(name), jsapi.SealsPrefix) {
 		return nil, fmt.Errorf("open journal %s: %w: it is reserved for seals", name, storage.ErrJournalName)
 	}
-	j := &Journal{store: s, name: name, id: engine.Auxiliary(storage.JournalStream(name)), maxData: maxData}
+	j := &Journal{store: s, name: name, id: JournalPart(name), maxData: maxData}
 	if err := s.createPart(ctx, j.id, engine.Placement{Copies: engine.Everywhere}, shard.Config{History: 1}); err != nil {
 		return nil, fmt.Errorf("open journal %s: %w", name, err)
 	}
@@ -224,10 +225,23 @@ func recordOf(e *entry.Entry) (storage.Record, error) {
 func (j *Journal) read(ctx context.Context, q engine.Query) (engine.Result, error) {
 	q.Part = j.id
 	result, err := j.store.read(ctx, q)
+	if errors.Is(err, engine.ErrDamaged) && j.awaitRepair(ctx) {
+		result, err = j.store.read(ctx, q)
+	}
 	if errors.Is(err, engine.ErrDamaged) {
 		err = classified{err, storage.ErrJournal}
 	}
 	return result, err
+}
+
+// awaitRepair waits briefly for the other brokers to repair the leader's copy, and reports whether they have.
+func (j *Journal) awaitRepair(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, peerRepairTime)
+	defer cancel()
+	return j.store.Replicated(j.id) && sys.Poll(ctx, peerRepairTime/30, func() bool {
+		damaged, err := j.store.Damaged(ctx, j.id)
+		return err == nil && len(damaged) == 0
+	})
 }
 
 // Last returns the sequence of the last record that was written, even if it has been deleted, or 0.
@@ -284,6 +298,9 @@ func (j *Journal) readPage(ctx context.Context, from geo.Offset) (page engine.Re
 		return err
 	})
 	for _, hole := range page.Passed {
+		if hole.Corrupt && j.awaitRepair(ctx) {
+			return j.readPage(ctx, from)
+		}
 		if hole.Corrupt {
 			return page, fmt.Errorf("%w: the records %s of %s are damaged", storage.ErrJournal, hole.Offsets, j.name)
 		}

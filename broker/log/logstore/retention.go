@@ -43,6 +43,8 @@ func (s *Store) enforceRetention(ctx context.Context, e *engine.Engine) {
 
 // dueTrims returns a request for each part that has offsets to remove. It fails if the part's limits have changed meanwhile.
 func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Request) {
+	s.replacing.RLock()
+	defer s.replacing.RUnlock()
 	for _, info := range e.Copies() {
 		if !e.Leads(info.ID) {
 			continue

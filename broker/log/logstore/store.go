@@ -61,6 +61,9 @@ type Store struct {
 	cfg         Config
 	engine      atomic.Pointer[engine.Engine] // nil while the Store is stopped
 	definitions definitionCache
+	findings    findings
+	// replacing is held by Replace, whose entries are a hole for a moment, and to find the holes that are trimmed.
+	replacing sync.RWMutex
 	// running is cancelled when the engine stops.
 	running atomic.Pointer[context.Context]
 
@@ -92,6 +95,7 @@ func (s *Store) Start(ctx context.Context) error {
 	cfg := engine.Config{
 		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, Offline: s.cfg.Offline, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
+		Repaired: s.findings.addRepaired,
 	}
 	if s.clustered() {
 		cfg.Region = s.cfg.Roster.Brokers()

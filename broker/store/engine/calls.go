@@ -26,14 +26,15 @@ const (
 	callTimeout = 10 * time.Second
 )
 
-// operation is the type of a call. The first four concern a broker, and the others the leader of call.Shard.
+// operation is the type of a call. Those before opHandOver concern a broker, and the others the leader of call.Shard.
 type operation string
 
 const (
 	opReport    operation = "report" // on call.Shard, or on all shards if that is ""
 	opInventory operation = "inventory"
-	opBlock     operation = "block" // see blockProducers
-	opRuns      operation = "runs"  // fails unless the broker is running a move
+	opBlock     operation = "block"  // see blockProducers
+	opRuns      operation = "runs"   // fails unless the broker is running a move
+	opDamage    operation = "damage" // see confirmDamage
 	opHandOver  operation = "hand over"
 	opRead      operation = "read"
 	opChange    operation = "change"
@@ -116,7 +117,7 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 			waiting = false
 		}
 	}
-	if c.Op == opReport || c.Op == opRead || c.Op == opInspect {
+	if c.Op == opReport || c.Op == opRead || c.Op == opInspect || c.Op == opDamage {
 		return reply{}, fmt.Errorf("%w: broker %s does not respond; see geomq status", ErrUnavailable, broker)
 	}
 	return reply{}, fmt.Errorf("%w: broker %s has not responded", ErrUnknown, broker)
@@ -160,6 +161,8 @@ func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 		return result, nil
 	case opInventory:
 		return reply{Inventory: e.ownInventory()}, nil
+	case opDamage:
+		return e.confirmDamage(c.Request.Part)
 	case opBlock:
 		return reply{}, e.blockProducers(ctx, c.Topics, c.Subject)
 	case opRuns:

@@ -38,6 +38,9 @@ type Config struct {
 	// Offline is set for an Engine that receives no publishes. It does not use App, and hands over no leadership.
 	Offline bool
 
+	// Repaired is that of shard.Options.
+	Repaired func(geo.CommitLog, geo.Ranges)
+
 	// CacheBytes limits the cache that all parts share. The default is 64 MiB.
 	CacheBytes int64
 	// CheckpointBytes is that of shard.Options. The default is 32 MiB. The ballast has four times as much for each shard.

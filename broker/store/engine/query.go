@@ -28,6 +28,8 @@ type Query struct {
 	Topics geo.Topics `json:",omitzero"`
 	// Holes asks for Result.Holes among these offsets.
 	Holes geo.Range `json:",omitzero"`
+	// Damaged asks for Result.Damaged.
+	Damaged bool `json:",omitzero"`
 }
 
 // Result answers a Query. Its State is no newer than its other fields.
@@ -39,6 +41,8 @@ type Result struct {
 	Newest geo.Offset `json:",omitzero"`
 	// Holes includes the damage that is known.
 	Holes geo.Ranges `json:",omitzero"`
+	// Damaged is the damage that is known.
+	Damaged geo.Ranges `json:",omitzero"`
 }
 
 // State is the state of a part at its leader. Its map and its slices must not be modified.
@@ -166,6 +170,13 @@ func (t *term) answer(q *Query) (result Result, _ error) {
 			return Result{}, err
 		}
 		result.Holes = holes.Intersect(q.Holes)
+	}
+	if q.Damaged {
+		files, _, err := r.Files(q.Part)
+		if err != nil {
+			return Result{}, ErrNoPart
+		}
+		result.Damaged = files.Damaged()
 	}
 	return result, nil
 }

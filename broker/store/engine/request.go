@@ -44,13 +44,13 @@ type Request struct {
 	Created  time.Time         `json:",omitzero"`
 	// Append and Restore have entries with ascending offsets.
 	Append  []entry.Entry `json:",omitzero"`
+	Delete  geo.Ranges    `json:",omitzero"`
 	Restore []entry.Entry `json:",omitzero"`
 	// Skip is the last offset to skip, Lose the last one to add as damage, and Epoch the first one of a new epoch.
 	Skip    geo.Offset `json:",omitzero"`
 	Lose    geo.Offset `json:",omitzero"`
 	Epoch   geo.Offset `json:",omitzero"`
 	Unclean bool       `json:",omitzero"`
-	Delete  geo.Ranges `json:",omitzero"`
 	// Trim is the first offset to keep.
 	Trim geo.Offset `json:",omitzero"`
 	// Cursors is added to shard.Info.Cursors. With IsSnapshot, it replaces them.
@@ -179,6 +179,7 @@ func (r *Request) apply(t *shard.Tail) {
 	for i := range r.Append {
 		t.Append(&r.Append[i])
 	}
+	t.Delete(r.Delete)
 	if len(r.Restore) > 0 {
 		t.Restore(r.Restore)
 	}
@@ -190,7 +191,6 @@ func (r *Request) apply(t *shard.Tail) {
 	if r.Unclean {
 		t.MarkUnclean()
 	}
-	t.Delete(r.Delete)
 	if r.Trim > 0 {
 		t.Trim(r.Trim)
 	}

@@ -118,6 +118,7 @@ func (s *supervisor) open() (*replica, error) {
 	options := shard.Options{
 		Dir: s.name, Logs: e.logs, CheckpointBytes: e.cfg.CheckpointBytes, MinFree: e.cfg.MinFree, Log: e.cfg.Log.With("shard", s.name),
 	}
+	options.Repaired = e.cfg.Repaired
 	if copiesOf(s.name) == 1 {
 		options.Dir = soloDir
 		options.Committed = s.committed

@@ -13,7 +13,7 @@ import (
 	"geomq/geo/varint"
 )
 
-// Peek returns the IDs and the metadata of the parts in the directory of a closed shard, and changes no file. It includes the
+// Peek returns the IDs, numbers and metadata of the parts in the directory of a closed shard, and changes no file. It includes the
 // entries of the WAL that are not known to be committed, and passes over damage.
 func Peek(fsys vfs.FS, dir string) ([]Info, error) {
 	m, err := readManifest(fsys, dir)
@@ -25,7 +25,7 @@ func Peek(fsys vfs.FS, dir string) ([]Info, error) {
 	}
 	parts := peeked{}
 	for _, stored := range m.Parts {
-		parts[stored.Number] = Info{ID: stored.ID, Metadata: stored.Metadata}
+		parts[stored.Number] = Info{ID: stored.ID, Number: stored.Number, Metadata: stored.Metadata}
 	}
 	o := Options{}.withDefaults()
 	o.Logs.FS = fsys
@@ -55,7 +55,7 @@ func (p peeked) apply(k kind, number uint64, payload []byte) {
 	var changes map[string]string
 	switch {
 	case k == kindCreate && json.Unmarshal(payload, &def) == nil:
-		p[number] = Info{ID: def.ID}
+		p[number] = Info{ID: def.ID, Number: number}
 	case k == kindSetMetadata && exists && json.Unmarshal(payload, &changes) == nil:
 		info.Metadata = merged(info.Metadata, changes)
 		p[number] = info

@@ -29,7 +29,9 @@ type Options struct {
 	// Committed is the index that a shard with one copy had applied when it failed, or 0. A failed sync can lose the entries of lazy
 	// parts without a trace, so the parts become unclean if the WAL ends earlier. Otherwise a torn write is known to be harmless.
 	Committed uint64
-	Log       *slog.Logger
+	// Repaired, if set, is called with the offsets of a part that Shard.Repair has repaired. It must not block.
+	Repaired func(geo.CommitLog, geo.Ranges)
+	Log      *slog.Logger
 }
 
 const defaultCheckpointBytes = 32 << 20

@@ -128,5 +128,8 @@ func (s *Shard) Repair(r *Response) (progress bool, err error) {
 		return true, errors.Join(err, s.loadIDs(p))
 	}
 	s.opts.Log.Info("repaired damage from another broker's copy", "log", p.ID, "offsets", repaired.List())
+	if s.opts.Repaired != nil {
+		s.opts.Repaired(p.ID, repaired)
+	}
 	return true, err
 }

@@ -9,6 +9,8 @@ import (
 	"errors"
 	"io"
 	"syscall"
+
+	"geomq/internal/sys"
 )
 
 // FS is a directory tree. Names are relative to its root, which is ".", and are separated by slashes. Errors match those of
@@ -41,6 +43,14 @@ type File interface {
 	Truncate(size int64) error
 	// Sync makes the file's bytes and its size durable.
 	Sync() error
+}
+
+// Evict removes a file's clean pages from the page cache, if its file system has one. It never fails.
+func Evict(f File) error {
+	if cached, ok := f.(osFile); ok {
+		sys.Evict(cached.Name())
+	}
+	return nil
 }
 
 // IsFull reports whether an operation has failed because the disk is full.

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/lifecycle"
@@ -51,7 +52,7 @@ func newAutoRepair(c *Copy) *autoRepair {
 	a := &autoRepair{copy: c, released: make(chan struct{}), began: time.Now()}
 	safe, reason := c.DataDir.Marker.TailSafe(c.ID.Stream())
 	a.reason = reason
-	if safe || c.ID.Compacted() || c.IsOwn() {
+	if safe || c.ID.Compacted() || c.IsOwn() || broker.UsesEngine {
 		a.releaseLink()
 	}
 	return a
@@ -88,6 +89,10 @@ func (a *autoRepair) await(ctx context.Context, asked <-chan struct{}) bool {
 // run returns when no offsets are missing or ctx is cancelled.
 func (a *autoRepair) run(ctx context.Context) {
 	defer a.copy.showRepair("", false)
+	if broker.UsesEngine {
+		a.copy.settle(ctx)
+		return
+	}
 	if a.linkReleased() {
 		return
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"sync"
 
+	"geomq/broker"
 	"geomq/broker/log/blocks"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -66,6 +67,9 @@ func (mgr *Manager) RepairDamage(ctx context.Context, id geo.CommitLog, suspect 
 
 // repairBlocks is like RepairBlocks, and also checks the block files that overlap suspect.
 func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect geo.Ranges) repairResult {
+	if broker.UsesEngine {
+		return c.repairEntries(ctx, holders, suspect)
+	}
 	c.blocks.running.Lock()
 	defer c.blocks.running.Unlock()
 	files, err := c.manager.Broker.Blocks().Copy(c.ID)
@@ -92,7 +96,7 @@ func (c *Copy) repairBlocks(ctx context.Context, holders []geo.Region, suspect g
 
 // restore fetches damaged entries, and plans what to do about the rest.
 func (c *Copy) restore(ctx context.Context, files *blocks.Copy, damaged geo.Ranges, holders []geo.Region) repairResult {
-	f := blockFetch{copy: c, files: files, damaged: damaged}
+	f := blockFetch{copy: c, target: blockTarget{files}, files: files, damaged: damaged}
 	if c.manager.Config.Broker.RebuildWholeLogs {
 		f.note(errWholeLogs)
 	} else {
@@ -131,14 +135,7 @@ func (c *Copy) afterFetch(ctx context.Context, f *blockFetch) error {
 	if err := c.eraseDeleted(ctx, f.files); err != nil {
 		return err
 	}
-	n := f.restored.Len()
-	text := fmt.Sprintf("%s of %s, missing or corrupt in %s, %s restored from %s: %s",
-		geo.Entries(n), c.ID, c.holderName(), geo.Are(n), geo.Names(f.sources), f.restored.Offsets())
-	c.Logger.Warn("damaged block files were repaired", "what", text)
-	c.recordRepaired(text, f.restored)
-	if scrubber := c.lastScrubber(); scrubber != nil {
-		scrubber.Recheck()
-	}
+	c.reportRestored(f.restored, geo.Names(f.sources))
 	return nil
 }
 
@@ -319,7 +316,6 @@ func (c *Copy) Replace(ctx context.Context, entries []entry.Entry) bool {
 		c.Logger.Debug("could not replace corrupt entries; their patch is served instead", "error", err)
 		return false
 	}
-	restored, n := offsetsOf(entries), len(entries)
-	c.recordRepaired(fmt.Sprintf("%s of %s did not match the seal in %s, and %s restored: %s", geo.Entries(n), c.ID, c.holderName(), geo.Are(n), restored.Offsets()), restored)
+	c.reportReplaced(entries)
 	return true
 }

@@ -28,14 +28,31 @@ var errFetchStalled = fmt.Errorf("nothing arrived for %s", fetchStall)
 // blockFetch fetches the entries of one repair, and writes them.
 type blockFetch struct {
 	copy    *Copy
-	files   *blocks.Copy
+	target  fetchTarget
+	files   *blocks.Copy // nil for the storage engine
 	damaged geo.Ranges
 
 	restored geo.Ranges
+	// complete are the damaged offsets for which a source has sent all that it has.
+	complete geo.Ranges
 	sources  []geo.Region
 	problems []error
 	states   []mirror.HolderState // the reply of each holder
 }
+
+// fetchTarget is the copy that is repaired.
+type fetchTarget interface {
+	Extent() geo.Extent
+	// Entry returns the entry at an offset, if it is readable.
+	Entry(geo.Offset) (entry.Entry, bool)
+	// store puts entries of another holder in place.
+	store(context.Context, []entry.Entry) error
+}
+
+// blockTarget implements fetchTarget.
+type blockTarget struct{ *blocks.Copy }
+
+func (t blockTarget) store(_ context.Context, entries []entry.Entry) error { return t.Fill(entries) }
 
 // source is another broker of the cluster, or a holder.
 type source struct {
@@ -43,20 +60,27 @@ type source struct {
 	has   func(geo.Ranges) geo.Ranges
 	fetch func(context.Context, geo.Range, func([]entry.Entry) error) error
 	fill  func([]entry.Entry) error
+	// trimmed are the offsets before its first one.
+	trimmed geo.Range
 }
 
 // run restores as much as the sources have.
 func (f *blockFetch) run(ctx context.Context, holders []geo.Region) {
-	restore := func(sources []source) {
-		for _, s := range sources {
-			if err := f.restore(ctx, s, s.has(geo.Minus(f.damaged, f.restored))); err != nil {
-				f.note(fmt.Errorf("%s: %w", s.name, err))
-			}
-		}
-	}
-	restore(f.peers())
+	f.restoreFrom(ctx, f.peers())
 	if len(geo.Minus(f.damaged, f.restored)) > 0 {
-		restore(f.holders(ctx, holders))
+		f.restoreFrom(ctx, f.holders(ctx, holders))
+	}
+}
+
+func (f *blockFetch) restoreFrom(ctx context.Context, sources []source) {
+	for _, s := range sources {
+		left := geo.Minus(f.damaged, f.restored)
+		want := s.has(left)
+		if err := f.restore(ctx, s, want); err != nil {
+			f.note(fmt.Errorf("%s: %w", s.name, err))
+			continue
+		}
+		f.complete = geo.Union(f.complete, want, left.Intersect(s.trimmed))
 	}
 }
 
@@ -122,19 +146,11 @@ func (f *blockFetch) fill(s source, entries []entry.Entry) error {
 	if err := s.fill(entries); err != nil {
 		return err
 	}
-	f.restored = geo.Union(f.restored, offsetsOf(entries))
+	f.restored = geo.Union(f.restored, logs.OffsetsOf(entries))
 	if !slices.Contains(f.sources, s.name) {
 		f.sources = append(f.sources, s.name)
 	}
 	return nil
-}
-
-func offsetsOf(entries []entry.Entry) geo.Ranges {
-	offsets := make([]geo.Offset, len(entries))
-	for i := range entries {
-		offsets[i] = entries[i].Offset
-	}
-	return geo.RangesOf(offsets)
 }
 
 // note records an error that does not end the fetch.
@@ -183,7 +199,7 @@ func (f *blockFetch) peers() (sources []source) {
 
 // holders queries the holders, and returns those that serve the same history.
 func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources []source) {
-	c, own := f.copy, f.files.Extent()
+	c, own := f.copy, f.target.Extent()
 	held, err := c.Lookup(ctx)
 	var deletions uint64
 	if err == nil {
@@ -219,22 +235,23 @@ func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources [
 		case deletions < newest && state.Deletions < newest: // it would return entries whose deletion is still on its way here
 			f.note(fmt.Errorf("%s does not have the newest deletions", name))
 		default:
-			sources = append(sources, f.holder(held, name, state))
+			sources = append(sources, f.holder(ctx, held, name, state))
 		}
 	}
 	return sources
 }
 
 // holder returns a source that uses the link protocol, whose server verifies complete sealed blocks before it sends them.
-func (f *blockFetch) holder(held logs.Stored, name geo.Region, state mirror.HolderState) source {
+func (f *blockFetch) holder(ctx context.Context, held logs.Stored, name geo.Region, state mirror.HolderState) source {
 	mgr := f.copy.manager
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	return source{
-		name: name, fill: f.files.Fill,
-		has: func(r geo.Ranges) geo.Ranges { return geo.Minus(r.Intersect(state.Extent.Range()), state.Lacking) },
+		name: name, trimmed: geo.Range{First: 1, Last: max(state.Extent.First, 1) - 1},
+		fill: func(entries []entry.Entry) error { return f.target.store(ctx, entries) },
+		has:  func(r geo.Ranges) geo.Ranges { return geo.Minus(r.Intersect(state.Extent.Range()), state.Lacking) },
 		fetch: func(ctx context.Context, r geo.Range, each func([]entry.Entry) error) error {
 			// Two histories may have the same epochs, so the preceding entry must be the same in both.
-			anchor, anchored := f.files.Entry(r.First - 1)
+			anchor, anchored := f.target.Entry(r.First - 1)
 			if anchored = anchored && state.Extent.Range().Contains(anchor.Offset) && !state.Lacking.Contains(anchor.Offset); anchored {
 				r.First--
 			}

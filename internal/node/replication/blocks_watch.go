@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"geomq/broker"
 	"geomq/broker/log/blocks"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -23,6 +24,10 @@ const (
 
 // WatchBlocks repairs the damaged block files of this broker's copies, also of those that it does not lead, until ctx is cancelled.
 func (mgr *Manager) WatchBlocks(ctx context.Context) {
+	if broker.UsesEngine {
+		mgr.watchDamage(ctx)
+		return
+	}
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
 	if mgr.ScrubLimiter != nil {

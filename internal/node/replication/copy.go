@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/scrub"
@@ -48,6 +49,16 @@ func (c *Copy) Follow(ctx context.Context) {
 	c.pull(ctx, m)
 }
 
+// settle records that a replica needs no check after an unclean shutdown, because the storage engine knows what it has lost.
+func (c *Copy) settle(ctx context.Context) {
+	if safe, _ := c.DataDir.Marker.TailSafe(c.ID.Stream()); safe || c.ID.Compacted() || c.IsOwn() {
+		return
+	}
+	if err := c.DataDir.SettleReplica(ctx, c.ID); err != nil {
+		c.Logger.Warn("could not record that the replica is complete", "error", err)
+	}
+}
+
 // checkIntegrity rebuilds a slave's copy of its region's log if entries are missing in its middle, because a file was
 // corrupted or not written before a power cut. That is detected at startup when all files are read, when the link
 // verifies a seal, or by the scrubber.
@@ -60,7 +71,7 @@ func (c *Copy) checkIntegrity(ctx context.Context) {
 	defer c.showRepair("", false)
 	for whole := false; sys.Sleep(ctx, integrityInterval); {
 		c.Task("advance its copy to the master's first offset").Report(ctx, c.manager.Master.SkipTrimmed(ctx, c.Log))
-		if whole && !c.looksCorrupt() {
+		if broker.UsesEngine || (whole && !c.looksCorrupt()) {
 			continue
 		}
 		if whole = m.done(ctx); whole {

@@ -226,7 +226,9 @@ func firstUnknown(ours, theirs geo.Epochs) geo.Offset {
 
 // survey determines which of the entries that only this region has are readable.
 func (r *repair) survey(ctx context.Context) error {
-	r.lost, r.unread = nil, nil
+	if err := r.resetFindings(ctx); err != nil {
+		return err
+	}
 	for _, only := range r.only {
 		var read []geo.Offset
 		err := logs.EachReadable(ctx, r.held, only, func(e *entry.Entry) bool { read = append(read, e.Offset); return true })
@@ -240,6 +242,13 @@ func (r *repair) survey(ctx context.Context) error {
 		r.found(read, unread)
 	}
 	return nil
+}
+
+// resetFindings precedes the calls of found. Damage is no entry, so the comparison has passed it.
+func (r *repair) resetFindings(ctx context.Context) (err error) {
+	r.lost = nil
+	r.unread, err = r.held.Damaged(ctx)
+	return err
 }
 
 func (r *repair) found(read []geo.Offset, unread geo.Ranges) {
@@ -318,7 +327,9 @@ const sourceCheckTimeout = 5 * time.Second
 // keep copies entries to the ledger. Entries that the broker cannot read are the reason for the repair and cannot be
 // saved.
 func (r *repair) keep(ctx context.Context, reason string) error {
-	r.lost, r.unread = nil, nil
+	if err := r.resetFindings(ctx); err != nil {
+		return err
+	}
 	for _, only := range r.only {
 		read, unread, err := r.held.Store.Records.CopyReadable(ctx, r.held, only, reason, r.orphaned)
 		if err != nil {

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
@@ -126,6 +127,10 @@ func (c *Copy) Scrub(ctx context.Context) {
 
 // scrubOne runs one Scrubber.
 func (c *Copy) scrubOne(ctx context.Context) {
+	if broker.UsesEngine {
+		c.runScrubber(ctx, nil, sealRepairer{c})
+		return
+	}
 	var overlay *scrub.Overlay
 	opened := c.Task("load the patches of a log").Retry(ctx, scrubPollInterval, func() (err error) {
 		overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID))
@@ -135,10 +140,14 @@ func (c *Copy) scrubOne(ctx context.Context) {
 		return
 	}
 	c.Store.Overlays.Put(c.ID, overlay)
+	c.runScrubber(ctx, overlay, c)
+}
+
+func (c *Copy) runScrubber(ctx context.Context, overlay *scrub.Overlay, repairer scrub.Repairer) {
 	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64), new(atomic.Bool)}
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
-		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: c, Logger: c.Logger,
+		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: repairer, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Tuning.Dialer(c.ID), Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
 	c.mu.Lock()

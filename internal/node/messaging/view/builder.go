@@ -53,7 +53,7 @@ type Config struct {
 	// TailSafe reports whether the view's tail is known to be intact. Settle records that a possible loss has been
 	// repaired.
 	TailSafe func() bool
-	Settle   func() error
+	Settle   func(context.Context) error
 	// Ceiling, if set, bounds the offsets that a view ending at last had used before it was restored or copied.
 	Ceiling func(last geo.Offset) (geo.Offset, error)
 	// Report is called with the reason when the view stalls, and with "" when it resumes.
@@ -145,7 +145,7 @@ func (b *Builder) merge(ctx context.Context, restores <-chan restoreRequest) err
 		case <-m.appender.Done():
 			return m.appender.Err()
 		case <-notes.C:
-			if err := errors.Join(m.settle(), m.saveCheckpoint(ctx), m.trim(ctx)); err != nil {
+			if err := errors.Join(m.settle(ctx), m.saveCheckpoint(ctx), m.trim(ctx)); err != nil {
 				return err
 			}
 		case request := <-restores:
@@ -199,7 +199,7 @@ func (m *merger) begin(ctx context.Context) error {
 	used := max(m.last, ceiling)
 	if used == 0 {
 		m.recovering = false
-		return m.Settle()
+		return m.Settle(ctx)
 	}
 	m.Logger.Warn("the newest entries of the merged view may have been lost; they are merged again at new offsets", "last", m.last)
 	margins := (used-m.last+skipMargin-1)/skipMargin + 1 // only whole margins are recognized as skipped
@@ -213,12 +213,12 @@ func (m *merger) begin(ctx context.Context) error {
 
 // settle records that a possible loss is repaired, once the view has stored an entry whose vector is beyond the old
 // position.
-func (m *merger) settle() error {
+func (m *merger) settle(ctx context.Context) error {
 	if !m.recovering || m.proof == 0 || !m.applied.reached(m.proof) {
 		return nil
 	}
 	m.recovering = false
-	return m.Settle()
+	return m.Settle(ctx)
 }
 
 // mergeBatch merges a batch.
@@ -252,7 +252,7 @@ func (m *merger) mergeBatch(ctx context.Context, b batch) error {
 			return err
 		}
 	}
-	return m.settle()
+	return m.settle(ctx)
 }
 
 // fresh reports whether an entry's key is not in the view yet.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/blocks"
+	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/node/service/logs"
@@ -24,7 +24,7 @@ type holeCache struct {
 // inspection distinguishes the pruned entries and skipped offsets of this broker's copy of a view from lost entries.
 type inspection struct {
 	view    logs.Stored
-	files   *blocks.Copy
+	files   ownCopy
 	cache   *holeCache
 	created time.Time
 	sources map[geo.CommitLog]absences
@@ -49,7 +49,7 @@ func (m *Manager) newInspection(ctx context.Context, id geo.CommitLog) (*inspect
 	if in.view, err = m.Store.Lookup(ctx, id); err != nil {
 		return nil, err
 	}
-	if in.files, err = m.Broker.Blocks().Copy(id); err != nil {
+	if in.files, err = m.ownCopy(id); err != nil {
 		return nil, err
 	}
 	if in.created, err = in.view.Created(ctx); err != nil {
@@ -72,7 +72,7 @@ func (m *Manager) Explained(ctx context.Context, id geo.CommitLog) (geo.Ranges, 
 
 // explain adds holes to the cache, and returns all that are explained.
 func (in *inspection) explain(holes geo.Ranges) geo.Ranges {
-	retained := geo.Range{First: in.files.Extent().First, Last: math.MaxInt64}
+	retained := geo.Range{First: in.files.Range().First, Last: math.MaxInt64}
 	c := in.cache
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -101,7 +101,7 @@ func (in *inspection) run(ctx context.Context) error {
 		}
 	}
 	defer func() { in.explain(found) }()
-	extent := in.files.Extent()
+	extent := in.files.Range()
 	var before []byte // the vector of the entry before next, if that has been read
 	examine := func(hole geo.Range, through func() (Vector, error)) error {
 		// If a neighbour is corrupt or has just been pruned, the next inspection finds a larger hole.
@@ -115,7 +115,7 @@ func (in *inspection) run(ctx context.Context) error {
 		return err
 	}
 	for _, r := range geo.Union(around) {
-		r = r.Intersect(extent.Range())
+		r = r.Intersect(extent)
 		next := r.First
 		before = before[:0]
 		for e, err := range logs.Entries(ctx, in.view, r) {
@@ -193,7 +193,7 @@ func (in *inspection) examine(ctx context.Context, hole geo.Range, before string
 		}
 	}
 	switch {
-	case removed >= n && (remaining == 0 || !in.files.Salvaged()):
+	case removed >= n && (remaining == 0 || !in.files.corruptIn(hole)):
 		return true, nil
 	case hole.Len() >= skipMargin: // merge positions may go backwards within the hole
 		in.losses = append(in.losses, loss{offsets: hole})
@@ -226,17 +226,17 @@ func (in *inspection) absences(ctx context.Context, log geo.CommitLog) (absences
 	return in.sources[log], nil
 }
 
-// inspect turns the corrupt records that readers have met into holes, and then finds the view's losses.
+// inspect finds the view's losses.
 func (m *Manager) inspect(ctx context.Context, id geo.CommitLog) (*inspection, error) {
 	in, err := m.newInspection(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	for _, suspect := range in.files.TakeSuspects() {
-		if _, err := m.excise(id, in.files, suspect.First); err != nil {
-			in.files.Suspect(suspect.First)
-			return nil, err
-		}
+	if err := in.files.prepare(ctx); err != nil {
+		return nil, err
 	}
-	return in, in.run(ctx)
+	if err := in.run(ctx); err != nil || !broker.UsesEngine {
+		return in, err
+	}
+	return in, in.files.settle(ctx, in.explain(nil)) // a damaged chunk may have had only holes
 }

@@ -130,7 +130,9 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	view := m.NewLog(id, log)
 	var scrubber sync.WaitGroup
 	defer scrubber.Wait()
-	scrubber.Go(func() { m.scrub(ctx, id) })
+	if !broker.UsesEngine {
+		scrubber.Go(func() { m.scrub(ctx, id) })
+	}
 	may := func() bool {
 		hasSpace, _ := m.Disk.CanReplicate()
 		return hasSpace && m.Role.Writes(ctx, view)
@@ -232,14 +234,24 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			return held.SetMerged(ctx, text)
 		},
 		TailSafe: func() bool {
+			if broker.UsesEngine && m.Broker.Store().Unclean(id) {
+				return false
+			}
 			if m.Role.SharesStreams() {
 				return of.DataDir.SharedSafe(id)
 			}
 			safe, _ := of.DataDir.Marker.TailSafe(id.Stream())
 			return safe || m.Configured.Flushes(id)
 		},
-		Ceiling:        func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
-		Settle:         func() error { return of.DataDir.Marker.Settle(id.Stream()) },
+		Ceiling: func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
+		Settle: func(ctx context.Context) error {
+			if broker.UsesEngine {
+				if err := m.Broker.Store().Recovered(ctx, id); err != nil {
+					return err
+				}
+			}
+			return of.DataDir.Marker.Settle(id.Stream())
+		},
 		CheckpointFile: m.checkpointFile(id),
 		Report:         func(problem string) { m.problems.set(log.Name, problem) },
 		MaxAge: func() time.Duration {

@@ -142,10 +142,7 @@ func (in *inspection) accept(ctx context.Context) (holes geo.Ranges, _ error) {
 	if err := in.view.SetGaps(ctx, geo.Union(in.accepted, holes)); err != nil {
 		return nil, err
 	}
-	if front := in.files.Front(); front.Len() > 0 && holes.Covers(front) { // SetGaps ignores it
-		in.files.DropFront()
-	}
-	return holes, in.files.Repaired()
+	return holes, in.files.settle(ctx, holes)
 }
 
 // unmerged returns the offsets of each log that the losses may have come from, and that no entry of the view has. Those beyond the

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"time"
 
+	"geomq/broker"
 	"geomq/broker/log/blocks"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -86,4 +87,41 @@ func (m *Manager) fetchFromLeader(ctx context.Context, id geo.CommitLog, files *
 		}
 	}
 	return files.Repaired()
+}
+
+// blockCopy implements ownCopy.
+type blockCopy struct {
+	*blocks.Copy
+	manager *Manager
+	id      geo.CommitLog
+}
+
+func (m *Manager) ownCopy(id geo.CommitLog) (ownCopy, error) {
+	if broker.UsesEngine {
+		return m.storedCopy(id)
+	}
+	files, err := m.Broker.Blocks().Copy(id)
+	return blockCopy{files, m, id}, err
+}
+
+func (c blockCopy) Range() geo.Range { return c.Extent().Range() }
+
+func (c blockCopy) corruptIn(geo.Range) bool { return c.Salvaged() }
+
+// prepare turns the corrupt records that readers have met into holes.
+func (c blockCopy) prepare(context.Context) error {
+	for _, suspect := range c.TakeSuspects() {
+		if _, err := c.manager.excise(c.id, c.Copy, suspect.First); err != nil {
+			c.Suspect(suspect.First)
+			return err
+		}
+	}
+	return nil
+}
+
+func (c blockCopy) settle(_ context.Context, holes geo.Ranges) error {
+	if front := c.Front(); front.Len() > 0 && holes.Covers(front) { // SetGaps ignores it
+		c.DropFront()
+	}
+	return c.Repaired()
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"time"
 
 	"geomq/broker"
@@ -205,6 +206,9 @@ func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Lo
 		unknown = geo.Union(unknown, holes)
 		planned, err = plannedDeletions(ctx, s, held, d)
 	}
+	if err == nil && d.topic != "" {
+		unknown, err = withDamage(ctx, held, unknown, geo.Range{First: 1, Last: math.MaxInt64})
+	}
 	if err == nil && !d.internal {
 		err = svc.Features.Approve(ctx, s, lifecycle.Operation{
 			Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), Damage: damage, AcceptLoss: d.acceptLoss,
@@ -218,6 +222,9 @@ func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Lo
 
 // prepareFiles keeps the holes of this broker's copy from looking trimmed once the entries before them are deleted.
 func (svc *Service) prepareFiles(id geo.CommitLog, holes, deleted geo.Ranges) error {
+	if broker.UsesEngine { // it never trims damage
+		return nil
+	}
 	files, err := svc.Broker.Blocks().Copy(id)
 	if err != nil || id.Compacted() {
 		return nil // this broker has no copy, or holes are normal

@@ -228,6 +228,12 @@ func (p *pendingPurge) find(ctx context.Context, s lifecycle.Steps, svc *Service
 	if err != nil {
 		return nil, nil, err
 	}
-	planned, err = plannedDeletions(ctx, s, held, d)
+	if planned, err = plannedDeletions(ctx, s, held, d); err != nil {
+		return nil, nil, err
+	}
+	unknown, err = withDamage(ctx, held, unknown, r)
+	if p.Subject == "" {
+		unknown = geo.Common(unknown, d.ranges)
+	}
 	return planned, unknown, err
 }

@@ -92,6 +92,8 @@ func subjectOf(report control.Record) string {
 	switch {
 	case report.Kind == control.ClientStreamsLost:
 		return "clients' streams on " + report.Node
+	case report.Kind == control.FileRepaired:
+		return "the ledger on " + report.Node
 	case report.Log == geo.ControlLog(report.Region).Stream():
 		return "any unreplicated log or stream on its previous disks"
 	}

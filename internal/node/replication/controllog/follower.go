@@ -74,11 +74,14 @@ func (f *Follower) task() sys.Task {
 
 // read reads until an error occurs.
 func (f *Follower) read(ctx context.Context) error {
-	held, err := f.Store.Held(ctx, geo.ControlLog(f.Region))
+	held, err := f.Store.Lookup(ctx, geo.ControlLog(f.Region))
 	if err != nil {
 		return err
 	}
 	stored, err := held.Extent(ctx)
+	if err == nil {
+		stored.Last, err = held.LastReadable(ctx, stored)
+	}
 	if err != nil {
 		return err
 	}

@@ -53,6 +53,15 @@ func (rec Recorder) FilesRepaired(findings []string) {
 	rec.Record(control.Record{Kind: control.FileRepaired, Key: string(control.FileRepaired) + "/" + rec.Node, Text: text})
 }
 
+// FileRepaired implements integrity.Events.
+func (rec Recorder) FileRepaired(key, text string, lost bool) (written <-chan struct{}) {
+	r := control.Record{Kind: control.FileRepaired, Key: fmt.Sprintf("%s/%s/%s", control.FileRepaired, rec.Node, key), Text: fmt.Sprintf("on node %s, %s", rec.Node, text)}
+	if lost {
+		r.Payload = control.PossibleLoss
+	}
+	return rec.Record(r)
+}
+
 // lastRun describes anything unusual about the previous run, or returns "".
 func lastRun(p checkpoint.Previous) string {
 	switch {

@@ -15,6 +15,8 @@
 // 4 ms per stream and consumer if that is longer, and at a clean shutdown. Damage to the journal of deletions, or to an
 // origin's control log or the log of a bucket, begins a new epoch.
 //
+// With the storage engine, [Parts] scrubs its files, and recovers the seals and journals. docs/design/storage.md lists the cases.
+//
 // # Failure
 //
 // A repair that is interrupted is repeated at the next start. Spare copies are not synced, and a corrupt one is

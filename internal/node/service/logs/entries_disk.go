@@ -6,6 +6,7 @@ import (
 	"iter"
 	"time"
 
+	"geomq/broker"
 	"geomq/broker/log/blocks"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -15,6 +16,9 @@ import (
 // EntriesOnDisk is like Entries, but omits the entries that are corrupt on this broker's disk although a cache still has them.
 // It requests their repair.
 func EntriesOnDisk(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
+	if broker.UsesEngine {
+		return verifiedEntries(ctx, log, r)
+	}
 	files, err := log.Store.Broker.Blocks().Copy(log.ID())
 	if err != nil { // only other brokers store the log
 		return Entries(ctx, log, r)
@@ -30,6 +34,9 @@ const followTimeout = 5 * time.Second
 
 // EntriesOfOwnCopy is like EntriesOnDisk, but never reads from the log's leader. It fails if this broker's copy ends before r.
 func EntriesOfOwnCopy(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
+	if broker.UsesEngine {
+		return ownEntries(ctx, log, r)
+	}
 	files, err := log.Store.Broker.Blocks().Copy(log.ID())
 	if err == nil {
 		waiting, cancel := context.WithTimeout(ctx, followTimeout)

@@ -64,7 +64,7 @@ func (h holeReasons) Explained(ctx context.Context, _ geo.CommitLog) (geo.Ranges
 }
 
 func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
-	h.log.Store.Broker.Blocks().Suspect(id.Stream(), offset)
+	h.log.Store.Broker.Suspect(id, offset)
 }
 
 // Unavailable is like Unexplained but omits patched blocks, which are served correctly.
@@ -145,7 +145,12 @@ func LostDeletions(at geo.Ranges, reason string) []geo.Deletion {
 	return planned
 }
 
-// Lacking is Unavailable under the released name that mirror.GapReporter requires.
-func (s Stored) Lacking(ctx context.Context) (geo.Ranges, error) { return s.Unavailable(ctx) }
+// Lacking is Unavailable under the released name that mirror.GapReporter requires. For a compacted log it is Damaged.
+func (s Stored) Lacking(ctx context.Context) (geo.Ranges, error) {
+	if s.ID().Compacted() {
+		return s.Damaged(ctx)
+	}
+	return s.Unavailable(ctx)
+}
 
 var _ mirror.GapReporter = Stored{}

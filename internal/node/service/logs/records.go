@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -19,6 +20,13 @@ import (
 
 // LedgerStream is the stream that stores the ledger.
 var LedgerStream = storage.JournalStream(ledgerJournal)
+
+// These parts store the journals.
+var (
+	DeletionsPart = logstore.JournalPart(deletionsJournal)
+	LedgerPart    = logstore.JournalPart(ledgerJournal)
+	QueuesPart    = logstore.JournalPart(queuesJournal)
+)
 
 const (
 	deletionsJournal = "DELETIONS"

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 
 	"geomq/broker"
 	"geomq/broker/log/storage"
@@ -25,6 +26,10 @@ type Store struct {
 	Tails      Tails
 	Records    *Records
 	Overlays   overlays
+
+	controlDamage controlDamage
+	// deleting is held for reading while a replica has removed entries, and has yet to record that.
+	deleting sync.RWMutex
 }
 
 // Placement chooses the broker that stores a log's only copy.
@@ -47,6 +52,9 @@ func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, err
 	held, err := s.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
+	}
+	if broker.UsesEngine && id.Compacted() { // a link would take damage for compaction
+		held = held.Checked()
 	}
 	return s.Overlays.serve(id, held), nil
 }

@@ -44,8 +44,12 @@ func (s Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error
 // OpenReader is like Read, but limits the reader's memory to window bytes.
 func (s Stored) OpenReader(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
 	reader, err := s.CommitLog.Read(ctx, from, window)
-	if err == nil && s.checked {
+	switch {
+	case err != nil:
+	case s.checked:
 		reader.StopAtDamage(holeReasons{s})
+	case broker.UsesEngine && s.ID().Control():
+		reader.StopAtDamage(controlReasons{holeReasons{s}})
 	}
 	return reader, err
 }
@@ -137,6 +141,8 @@ func (s Stored) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 // Delete implements mirror.Replica. The entries are removed before the deletion is recorded, so a record implies that
 // they are gone.
 func (s Stored) Delete(ctx context.Context, d geo.Deletion) error {
+	s.Store.deleting.RLock()
+	defer s.Store.deleting.RUnlock()
 	if err := s.DeleteEntries(ctx, d.Offsets); err != nil {
 		return err
 	}

@@ -32,7 +32,7 @@ type Config struct {
 	Region geo.Region // the local region
 	// Held is the local copy of the log, without patches.
 	Held    mirror.SealedLog
-	Overlay *Overlay // this log's overlay
+	Overlay *Overlay // this log's overlay; if it is nil, there are no patches, and Repairer is required
 	// Others returns the regions to fetch from, best first.
 	Others      func() []geo.Region
 	Fetcher     Fetcher
@@ -86,7 +86,9 @@ func New(cfg Config) *Scrubber {
 	}
 	stored := mirror.ProveConfig{Log: cfg.Log, At: cfg.Region, Held: cfg.Held}
 	served := stored
-	served.Held = cfg.Overlay.Serve(cfg.Held)
+	if cfg.Overlay != nil {
+		served.Held = cfg.Overlay.Serve(cfg.Held)
+	}
 	return &Scrubber{
 		cfg: cfg, reader: mirror.NewBlockReader(stored), served: mirror.NewBlockReader(served),
 		rounds: rounds{every: cfg.Every}, recheck: sys.NewSignal(),
@@ -222,8 +224,10 @@ func (s *Scrubber) markIntact(ctx context.Context, block geo.Block) error {
 	if !s.failures.has(block) {
 		return nil
 	}
-	if err := s.cfg.Overlay.drop(ctx, block); err != nil {
-		return err
+	if s.cfg.Overlay != nil {
+		if err := s.cfg.Overlay.drop(ctx, block); err != nil {
+			return err
+		}
 	}
 	s.failures.forget(block)
 	s.cfg.Logger.Info("a corrupt block is intact again", "log", s.cfg.Log.Stream(), "block", block)
@@ -239,6 +243,9 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	if s.cfg.Repairer != nil && s.cfg.Repairer.Repair(ctx, seal.Block.Range()) && s.intact(ctx, seal) {
 		s.count(func(status *Status) { status.Repaired++ })
 		return s.markIntact(ctx, seal.Block)
+	}
+	if s.cfg.Overlay == nil {
+		return s.replace(ctx, seal, broken)
 	}
 	var served mirror.BlockDigests
 	switch _, _, err := s.served.Check(ctx, seal, &served); {
@@ -266,6 +273,24 @@ func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.Blo
 	s.count(func(status *Status) { status.Repaired++ })
 	s.cfg.Logger.Warn("a corrupt block is served with another holder's entries", "log", s.cfg.Log.Stream(), "block", seal.Block, "from", patch.From)
 	return s.applyPatch(ctx, seal)
+}
+
+// replace stores another holder's entries in place of those that differ, if its block matches the seal. Otherwise retry does.
+func (s *Scrubber) replace(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) error {
+	if s.intact(ctx, seal) { // another repair was faster
+		return s.markIntact(ctx, seal.Block)
+	}
+	patch, problem := s.fetch(ctx, seal, broken)
+	switch {
+	case ctx.Err() != nil:
+		return ctx.Err()
+	case problem != nil:
+		s.failures.explain(seal.Block, "", problem.Error())
+	case len(patch.Entries) > 0 && s.cfg.Repairer.Replace(ctx, patch.Entries) && s.intact(ctx, seal):
+		s.count(func(status *Status) { status.Repaired++ })
+		return s.markIntact(ctx, seal.Block)
+	}
+	return nil
 }
 
 // applyPatch writes a block's patch into the local copy, and drops it if the block is then intact.
@@ -310,6 +335,10 @@ func (s *Scrubber) retry(ctx context.Context) error {
 
 // loadPatches loads failures from the Overlay on its first call, and forgets blocks that retention has partly removed.
 func (s *Scrubber) loadPatches(ctx context.Context, first geo.Offset) error {
+	if s.cfg.Overlay == nil {
+		s.failures.trim(first)
+		return nil
+	}
 	for _, block := range s.cfg.Overlay.Blocks() {
 		if block.Range().First < first {
 			if err := s.cfg.Overlay.drop(ctx, block); err != nil {

@@ -1,0 +1,22 @@
+package shard
+
+import (
+	"geomq/broker/log/part"
+	"geomq/geo"
+)
+
+// Files has the methods of commitlog.Log that find damage. Any goroutine may call them.
+type Files interface {
+	Damaged() geo.Ranges
+	Verify(r geo.Range) (rest geo.Range, bytes int, err error)
+}
+
+// Files returns the files of a part's entries and those of its message IDs, or part.ErrNoCopy. Any goroutine may call it.
+func (s *Shard) Files(id geo.CommitLog) (entries, ids Files, _ error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if p := s.byID[id]; p != nil {
+		return p.log, p.ids.log, nil
+	}
+	return nil, nil, part.ErrNoCopy
+}
