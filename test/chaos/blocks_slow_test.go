@@ -51,7 +51,7 @@ func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
 					} else {
 						shutDown(t, r, region)
 					}
-					damageBlock(t, r, region, block, name, 3_000_001)
+					damageFullBlock(t, r, region, block, name, 3_000_001)
 					block++
 					path := r.path(t, region, other).Open(0)
 					r.Restart(t, region)
@@ -88,7 +88,7 @@ func TestSlowBlocksAreRepairedAcrossEpochs(t *testing.T) {
 	r.Restart(t, "us-east")
 	for region, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
 		shutDown(t, r, region)
-		damageBlock(t, r, region, 1, "lost file", 0)
+		damageFullBlock(t, r, region, 1, "lost file", 0)
 		r.Restart(t, region)
 		awaitCommandText(t, r, region, restoredText+other, true, "events")
 	}
@@ -118,8 +118,8 @@ func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
 		storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 700)
 		storetest.Corrupt(t, r.site(t, "eu-west").data, eastLog, 700)
 	} else {
-		damageBlock(t, r, "us-east", 0, "truncated file", 4<<20)
-		damageBlock(t, r, "eu-west", 0, "truncated file", 6<<20)
+		damageFullBlock(t, r, "us-east", 0, "truncated file", 4<<20)
+		damageFullBlock(t, r, "eu-west", 0, "truncated file", 6<<20)
 	}
 	r.Restart(t, "us-east")
 	r.Restart(t, "eu-west")
@@ -167,7 +167,7 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	shutDown(t, r, followers[1])
 	fillAt(t, r.site(t, r.Master(t, "us-east")).Region, h, 251, 350, largeBody)
 	shutDown(t, r, leader)
-	damageBlock(t, r, leader, 1, "lost file", 0)
+	damageFullBlock(t, r, leader, 1, "lost file", 0)
 	r.Restart(t, leader)
 	source, flipped := followers[0], "1 entry of "
 	if broker.UsesEngine {
@@ -178,7 +178,7 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	inSync(t, r, followers[1])
 
 	shutDown(t, r, followers[0])
-	damageBlock(t, r, followers[0], 1, "flipped bit", 3_000_001)
+	damageFullBlock(t, r, followers[0], 1, "flipped bit", 3_000_001)
 	r.Restart(t, followers[0])
 	awaitLogged(t, r, followers[0], flipped+stream("us-east"))
 	awaitRepaired(t, r, h, 350, leader)
@@ -201,7 +201,7 @@ func TestSlowFollowerRestoresLostFrontAfterDeletion(t *testing.T) {
 	fillAt(t, r.site(t, leader).Region, holeHistory(), 1, 250, largeBody)
 	inSync(t, r, follower)
 	shutDown(t, r, follower)
-	damageBlock(t, r, follower, 0, "lost file", 0)
+	damageFullBlock(t, r, follower, 0, "lost file", 0)
 	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "71-90", "--yes", "--admin", r.site(t, leader).Admin); code != 0 {
 		t.Fatal(out)
 	}

@@ -106,9 +106,9 @@ func fullBlocks(t testing.TB, r *Regions, node, origin string) []string {
 // blockEntries is about the number of entries in a block file.
 const blockEntries = 80
 
-// damageBlock damages a full block file of us-east's log at a node. With the storage engine, it corrupts the chunks that begin in the
+// damageFullBlock damages a full block file of us-east's log at a node. With the storage engine, it corrupts the chunks that begin in the
 // offsets which that file would lose.
-func damageBlock(t testing.TB, r *Regions, node string, block int, how string, choice int) {
+func damageFullBlock(t testing.TB, r *Regions, node string, block int, how string, choice int) {
 	t.Helper()
 	if !broker.UsesEngine {
 		blockDamages[how](t, fullBlocks(t, r, node, "us-east")[block], choice)
@@ -166,7 +166,7 @@ func TestLostOldestBlockIsRestored(t *testing.T) {
 		t.Fatal(out)
 	}
 	shutDown(t, r, "us-east")
-	damageBlock(t, r, "us-east", 0, "lost file", 0)
+	damageFullBlock(t, r, "us-east", 0, "lost file", 0)
 	r.Restart(t, "us-east")
 	awaitCommandText(t, r, "us-east", "is missing entries for no recorded reason", true, "status")
 	shutDown(t, r, "us-east") // the index now begins after the hole
@@ -196,7 +196,7 @@ func TestPurgeOfLogWithHoleIsIncomplete(t *testing.T) {
 			holds(t, r, h, "eu-west", 240)
 			r.Kill(t, "eu-west")
 			shutDown(t, r, "us-east")
-			damageBlock(t, r, "us-east", block, "lost file", 0)
+			damageFullBlock(t, r, "us-east", block, "lost file", 0)
 			r.Restart(t, "us-east")
 			purge := []string{"log", "purge", stream("us-east"), "--subject", "orders.>", "--yes", "--admin", r.admin("us-east")}
 			if out, code := testkit.Run(t, purge...); code != 1 || !strings.Contains(out, "may match too") || countEntries(t, r, "us-east") > 0 {
@@ -245,8 +245,11 @@ func TestBackupOfLogWithHoleFails(t *testing.T) {
 				t.Fatal(out)
 			}
 			shutDown(t, r, "us-east")
-			damageBlock(t, r, "us-east", block, "lost file", 0)
+			damageFullBlock(t, r, "us-east", block, "lost file", 0)
 			r.Restart(t, "us-east")
+			if broker.UsesEngine { // a backup does not read the entries that it reuses
+				awaitCommandText(t, r, "us-east", "is missing entries", true, "status")
+			}
 			const report = "were missing when the backup was made"
 			for _, command := range [][]string{backUp, {"restore", dir, filepath.Join(t.TempDir(), "copy")}} {
 				if out, code := testkit.Run(t, command...); code != 1 || !strings.Contains(out, report) {

@@ -4,6 +4,10 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"geomq/broker"
+	"geomq/broker/store/storetest"
+	"geomq/geo"
 )
 
 // powerCut cuts the power of one region.
@@ -74,14 +78,24 @@ func damageBlock(l *faultLab) fault {
 	names := slices.Sorted(maps.Keys(blockDamages))
 	name, choice := names[l.rng.IntN(len(names))], l.rng.Int()
 	files := fullBlocks(l.t, l.regions, region, origin)
-	if len(files) == 0 {
+	damage := func() { blockDamages[name](l.t, files[choice%len(files)], choice) }
+	if broker.UsesEngine {
+		data, id := l.regions.site(l.t, region).data, geo.CommitLog{Log: Log, Queue: geo.SoleQueue, Origin: geo.Region(origin)}
+		chunks := storetest.Chunks(data, id)
+		if len(chunks) < 2 {
+			return kill(l)
+		}
+		offset := chunks[choice%(len(chunks)-1)].Offsets.Last
+		name = "corrupt chunk"
+		damage = func() { storetest.Corrupt(l.t, data, id, offset) }
+	} else if len(files) == 0 {
 		return kill(l)
 	}
 	return fault{name: name, target: region, alone: true,
 		begin: func() {
 			l.recover() // other regions have the file's entries
 			l.regions.Kill(l.t, region)
-			blockDamages[name](l.t, files[choice%len(files)], choice)
+			damage()
 		},
 		end: func() {
 			l.regions.Restart(l.t, region)

@@ -27,7 +27,7 @@ func tearBlock(t *testing.T, r *Regions, region string, block int) {
 func cutBlock(t *testing.T, r *Regions, region string, block int) {
 	t.Helper()
 	if broker.UsesEngine {
-		damageBlock(t, r, region, block-1, "truncated file", 0)
+		damageFullBlock(t, r, region, block-1, "truncated file", 0)
 		return
 	}
 	msgs := filepath.Join(r.site(t, region).data, "jetstream", "APP", "streams", stream("us-east"), "msgs")

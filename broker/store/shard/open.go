@@ -215,12 +215,17 @@ func (s *Shard) loadPart(stored *storedPart, cleaning *commitlog.Options) error 
 	if err := errors.Join(log.UnmarshalBinary(stored.Log), ids.UnmarshalBinary(stored.IDs)); err != nil {
 		return err
 	}
-	old := s.openPart(cleaning, stored.Info, log, ids)
-	if err := errors.Join(old.log.Clean(), old.ids.log.Clean(), old.close()); err != nil {
-		return err
+	if _, keeps := cleaning.FS.(keepingFS); keeps {
+		old := s.openPart(cleaning, stored.Info, log, ids)
+		if err := errors.Join(old.log.Clean(), old.ids.log.Clean(), old.close()); err != nil {
+			return err
+		}
 	}
 	p := s.openPart(&s.opts.Logs, stored.Info, log, ids)
 	s.parts[p.Number] = p
+	if err := errors.Join(p.log.Clean(), p.ids.log.Clean()); err != nil { // the logs must remember which files are missing
+		return err
+	}
 	if p.Number < s.nextPart {
 		s.byID[p.ID] = p
 	}

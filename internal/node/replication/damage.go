@@ -86,7 +86,7 @@ func (r *copyRepair) run(ctx context.Context, holders []geo.Region) (result repa
 		return result, err
 	}
 	result.remedy = chooseRemedy(damageFacts{
-		missing: result.left, holders: f.states, failed: len(f.problems) > 0 || r.ID.Compacted(), corrupt: len(r.files.Damaged()) > 0,
+		missing: result.left, front: geo.Range{First: 1}, holders: f.states, failed: len(f.problems) > 0 || r.ID.Compacted(), corrupt: len(r.files.Damaged()) > 0,
 		soleWriter: r.IsOrigin() && r.Opened() && !r.manager.Broker.Store().Replicated(r.ID) && !r.manager.Role.HasStandbys(),
 	})
 	result.err = fmt.Errorf("offsets %s of %s are missing or corrupt in %s, and could not be restored: %w", result.left.Brief(), r.ID, r.holderName(), f.problem())
