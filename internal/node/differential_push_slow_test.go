@@ -15,10 +15,9 @@ import (
 	"geomq/geo"
 	"geomq/internal/testkit"
 
+	"geomq/internal/testkit/must"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
-
-	"geomq/internal/testkit/must"
 )
 
 // A subscriber replies to each delivery as a random script says, and lets the ack wait of some pass. The log restarts while
