@@ -7,7 +7,6 @@ import (
 	"geomq/broker/log/part"
 	"geomq/broker/store/chunk"
 	"geomq/geo"
-	"geomq/internal/sys"
 )
 
 // Damaged returns the offsets of the extent that have been found damaged, and are not deleted.
@@ -77,7 +76,7 @@ func (l *Log) invalidate(r geo.Range) {
 // checkCurrent returns an error if a segment no longer belongs to an open log. It requires mu.
 func (l *Log) checkCurrent(s *segment) error {
 	switch {
-	case sys.IsClosed(l.closed):
+	case l.closed.Load():
 		return part.ErrClosed
 	case s.retired:
 		return errRetry

@@ -45,7 +45,7 @@ type Config struct {
 type Log struct {
 	options *Options
 	dir     string
-	closed  chan struct{}
+	closed  atomic.Bool
 	// unreadable is closed by EndReads.
 	unreadable chan struct{}
 	appended   sys.Notifier
@@ -92,7 +92,6 @@ func Open(o *Options, dir string, cfg Config, s State) *Log {
 	l := &Log{
 		options:    o,
 		dir:        dir,
-		closed:     make(chan struct{}),
 		unreadable: make(chan struct{}),
 		writer:     writer{dirDurable: len(s.segments) > 0},
 		first:      s.trimmed + 1,
@@ -182,8 +181,7 @@ func (l *Log) EndReads() {
 func (l *Log) Close() error {
 	l.EndReads()
 	l.mu.Lock()
-	if !sys.IsClosed(l.closed) {
-		close(l.closed)
+	if !l.closed.Swap(true) {
 		l.revision.Add(1)
 	}
 	l.mu.Unlock()

@@ -6,7 +6,6 @@ import (
 	"geomq/broker/log/part"
 	"geomq/broker/store/chunk"
 	"geomq/geo"
-	"geomq/internal/sys"
 )
 
 // view is a snapshot of some offsets of a chunk, or of a segment before it is narrowed to one of its chunks.
@@ -41,7 +40,7 @@ type view struct {
 func (l *Log) viewAt(r geo.Range, last bool) (*view, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if sys.IsClosed(l.closed) {
+	if l.closed.Load() {
 		return nil, part.ErrClosed
 	}
 	r = r.Intersect(geo.Range{First: l.first, Last: l.tail.Last()})
