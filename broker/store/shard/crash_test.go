@@ -211,11 +211,39 @@ func lostDirectoryIsReplaced(disk *vfstest.Disk) error {
 	return errors.Join(err, recovers(disk, 0, acknowledged))
 }
 
+// tickKeepsLazyEntries checks that a tick makes the entries of a lazy part durable.
+func tickKeepsLazyEntries(disk *vfstest.Disk) error {
+	o := smallOptions(disk)
+	o.CheckpointBytes = 1 << 20
+	s, err := OpenSolo(o)
+	if err != nil {
+		return err
+	}
+	created := commit(s, func(w *Writer) { err = w.Create(orders, Config{Lazy: true}, epoch) })
+	if err := errors.Join(created, err); err != nil {
+		return err
+	}
+	if err := commit(s, func(w *Writer) { w.Tail(orders).Append(message(1, "a", "m1")) }); err != nil {
+		return err
+	}
+	s.Tick(epoch)
+	if err := s.Process(); err != nil {
+		return err
+	}
+	disk.PowerCut()
+	if s, err = OpenSolo(o); err != nil {
+		return err
+	}
+	return model{orders: {present: spans(1, 1), last: 1}}.compare(s)
+}
+
 func TestEverySyncIsNeeded(t *testing.T) {
 	vfstest.RequireEverySync(t, "*.go", func(newDisk func(uint64) *vfstest.Disk) error {
 		for seed := range uint64(8) {
-			if err := errors.Join(rejoinKeepsEntries(newDisk(seed)), lostDirectoryIsReplaced(newDisk(seed))); err != nil {
-				return err
+			for _, scenario := range []func(*vfstest.Disk) error{rejoinKeepsEntries, lostDirectoryIsReplaced, tickKeepsLazyEntries} {
+				if err := scenario(newDisk(seed)); err != nil {
+					return err
+				}
 			}
 		}
 		return survivesFaults(newDisk, 1, 7, (*vfstest.Disk).CrashAfter)
