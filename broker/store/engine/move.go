@@ -163,7 +163,15 @@ func (m *mover) repeat(ctx context.Context, attempt func(context.Context, *direc
 	ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	e := m.engine
-	return e.retry(ctx, func() error { return attempt(ctx, e.directory.Load()) }, ErrUnavailable, ErrUnknown, ErrDamaged)
+	var cause error
+	return e.retry(ctx, func() error {
+		err := attempt(ctx, e.directory.Load())
+		// An attempt that the deadline has cut short does not say why the earlier ones failed.
+		if err == nil || cause == nil || ctx.Err() == nil {
+			cause = err
+		}
+		return cause
+	}, ErrUnavailable, ErrUnknown, ErrDamaged)
 }
 
 // record is step 1. It succeeds once this broker's copy of the directory has the record.
