@@ -263,7 +263,6 @@ func (r *syncedRegion) verify(ctx context.Context, measured *turn, client *natsC
 	return client.DeleteConsumer(ctx, ordersPart, cfg.Durable)
 }
 
-
 // killLeader kills the leader amid synchronous publishers, which are connected to another broker and retry under their message IDs.
 func (r *syncedRegion) killLeader(ctx context.Context, t turn) error {
 	leader, before, err := r.awaitLeader(ctx)

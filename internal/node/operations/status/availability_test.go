@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
@@ -47,6 +48,7 @@ func TestRecoveryGraceBeginsWithTheElection(t *testing.T) {
 		log := &logs.Log{ID: geo.ControlLog("us-east"), Region: "us-east", Link: &mirror.Link{}}
 		node := promotedNode{electedAt: time.Now().Add(time.Minute), log: &Log{Log: log}}
 		c := New(Deps{Workers: node, Placement: node, Decisions: node, Balancer: node, Shared: &service.Shared{
+			Broker:     &broker.Broker{},
 			Config:     &configs.Config{Region: "us-east"},
 			Configured: logs.Configured{Logs: func() []configs.Log { return nil }},
 			Gossip:     &peers.Gossip{Members: &gossip.Members{}},

@@ -82,7 +82,7 @@ func newCollector(t *testing.T) (*Collector, *Log) {
 			Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Configured: logs.Configured{Logs: func() []configs.Log { return cfg.Logs }},
 			Workers: f, Gate: gate, Role: logs.StandaloneRole{}, Log: slog.New(slog.DiscardHandler),
 			Gossip: &peers.Gossip{Members: &gossip.Members{}}, Stall: &diskstall.Detector{}, Disk: &diskspace.Monitor{},
-			DataDir: &checkpoint.DataDir{Marker: &checkpoint.Marker{}},
+			DataDir: &checkpoint.DataDir{Marker: &checkpoint.Marker{}}, Broker: &broker.Broker{},
 		},
 	})
 	t.Cleanup(c.Close)
