@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/broker"
+
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -98,6 +100,9 @@ func (s stream) checkDigests(ctx context.Context, js jetstream.JetStream) error 
 	got := map[uint64]string{}
 	for _, m := range messages {
 		got[m.offset] = m.storedDigest()
+		if broker.UsesEngine && got[m.offset] != s.Digests[m.offset] {
+			got[m.offset] = m.expecting().storedDigest()
+		}
 	}
 	for _, offset := range slices.Sorted(maps.Keys(s.Digests)) {
 		if got[offset] != s.Digests[offset] {

@@ -180,6 +180,18 @@ func (m message) storedDigest() string {
 	return digest(fmt.Appendf(nil, "%s %s %s %q", m.subject, m.time.UTC().Format(time.RFC3339Nano), header, m.body))
 }
 
+// expecting returns a replica's message with the other header that can name its offset. The storage engine does not record which
+// one an old release used.
+func (m message) expecting() message {
+	if m.header.Get("Geomq-Offset") != strconv.FormatUint(m.offset, 10) {
+		return m
+	}
+	m.header = maps.Clone(m.header)
+	m.header.Del("Geomq-Offset")
+	m.header.Set("Nats-Expected-Last-Sequence", strconv.FormatUint(m.offset-1, 10))
+	return m
+}
+
 func digest(data []byte) string {
 	sum := sha256.Sum256(data)
 	return fmt.Sprintf("%x", sum[:8])
