@@ -47,7 +47,7 @@ func TestMinimalFileGetsAllDefaults(t *testing.T) {
 			Failback: FailbackAuto, HomeAfter: 30 * time.Second},
 		Own: Own{Allow: true}, Status: Status{Tolerance: 5 * time.Second},
 		Logs: []Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east"},
-			Mode: ModeSingle, Flush: defaultFlush,
+			Mode: ModeSingle, Flush: FlushSync,
 			MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 1}},
 	}
 	if !reflect.DeepEqual(*c, want) {
@@ -108,7 +108,7 @@ logs:
 			{Name: "A", Topics: []geo.Topic{"a.>", "b"}, Regions: []geo.Region{"us-east"}, Mode: ModeSingle, Flush: FlushSync,
 				Retention: Retention{MaxAge: 14 * 24 * time.Hour, MaxBytes: 1 << 30, MaxEntries: 9}, DedupeWindow: 24 * time.Hour,
 				MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 4, Key: Key{Token: 2}},
-			{Name: "B", Topics: []geo.Topic{"c"}, Regions: []geo.Region{"eu-west", "us-east"}, Mode: ModeSync, Flush: defaultFlush,
+			{Name: "B", Topics: []geo.Topic{"c"}, Regions: []geo.Region{"eu-west", "us-east"}, Mode: ModeSync, Flush: FlushSync,
 				View: true, MaxUnreplicated: MaxUnreplicated{Entries: 7, Regions: 1, Action: ActionRefuse}, Queues: 1},
 		},
 	}
@@ -248,7 +248,7 @@ func snake(name string) string {
 func TestReferenceShowsActualDefaults(t *testing.T) {
 	want := map[string]string{
 		"region": "required", "listen.nats": "127.0.0.1:4222", "insecure": "false", "broker.max_payload": "1MiB",
-		"broker.max_store": "0", "link.credit": "16MiB", "link.frame": "256KiB", "link.heartbeat": "1s", "logs[].flush": string(defaultFlush),
+		"broker.max_store": "0", "link.credit": "16MiB", "link.frame": "256KiB", "link.heartbeat": "1s", "logs[].flush": string(FlushSync),
 	}
 	for _, f := range Reference() {
 		if d, ok := want[f.Path]; ok && d != f.Default {

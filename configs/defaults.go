@@ -89,7 +89,7 @@ func (c *Config) fillLog(l *Log) {
 		mode = ModeSync
 	}
 	l.Mode = cmp.Or(l.Mode, mode)
-	l.Flush = cmp.Or(l.Flush, defaultFlush)
+	l.Flush = cmp.Or(l.Flush, FlushSync)
 	l.MaxUnreplicated.Regions = cmp.Or(l.MaxUnreplicated.Regions, 1)
 	l.MaxUnreplicated.Action = cmp.Or(l.MaxUnreplicated.Action, ActionWarn)
 	l.Confirm.fillDefaults()

@@ -6,7 +6,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -34,7 +33,7 @@ func Binary(t testing.TB) string {
 		}
 		binary = filepath.Join(dir, "geomq")
 		// Unlike go build, go run caches the linked binary, so all packages share one link step.
-		args := slices.Concat([]string{"run"}, binaryFlags, []string{"-exec", "cp", "geomq/cmd/geomq", binary})
+		args := []string{"run", "-exec", "cp", "geomq/cmd/geomq", binary}
 		out, err := exec.Command("go", args...).CombinedOutput()
 		if err != nil {
 			buildErr = fmt.Errorf("build geomq: %w\n%s", err, out)

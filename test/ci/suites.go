@@ -47,12 +47,6 @@ var optionalTests = map[string]string{
 	"TestDevAvoidsBusyDefaultPort":       "another process released port 4222",
 }
 
-// The tests of one store skip themselves on the other one. The suites with the build tag "engine" run those of the storage engine.
-const (
-	needsEngine    = "only the storage engine"
-	needsJetStream = "only JetStream's store"
-)
-
 // A testSet is the inventory from which suites select their tests.
 type testSet []test
 
@@ -149,10 +143,6 @@ func fullSuites(all testSet) []*suite {
 	return []*suite{
 		all.packages(suite{name: "deployment", dir: ".", build: []string{"-tags=deployment"}},
 			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
-		all.packages(suite{name: "engine", dir: ".", build: []string{"-tags=engine,deployment"}},
-			func(t test) bool { return slices.Contains(sampledPackages, t.Dir) }),
-		isolated(suite{name: "engine-stores", workers: 2, build: []string{"-tags=engine,slow,stores"}, timeout: 30 * time.Minute},
-			slices.Concat(all.tagged("slow,stores"), all.tagged("engine,slow,stores"))),
 		race,
 		isolated(suite{name: "lab", workers: 1, build: []string{"-tags=slow,lab"}}, all.tagged("lab,slow")),
 		all.module(suite{name: "examples", dir: "examples/tracing"}),
@@ -220,13 +210,6 @@ func suites(all []test) ([]*suite, error) {
 // allowsSkip reports whether a test of the suite may be skipped for this reason.
 func (s *suite) allowsSkip(t test, reason string) bool {
 	if allowed, ok := optionalTests[t.Name]; ok && strings.HasPrefix(reason, allowed) {
-		return true
-	}
-	otherStore := needsEngine
-	if strings.HasPrefix(s.name, "engine") {
-		otherStore = needsJetStream
-	}
-	if strings.HasPrefix(reason, otherStore) {
 		return true
 	}
 	return slices.ContainsFunc(s.skips, func(allowed string) bool { return strings.HasPrefix(reason, allowed) })

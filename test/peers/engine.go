@@ -81,7 +81,7 @@ func compareEngine(brokers int) func(context.Context, *session) error {
 
 func buildEngineBroker(ctx context.Context, s *session) (binary, error) {
 	program := filepath.Join(s.dir, "geomq-engine")
-	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-tags=engine", "-o", program, "./cmd/geomq"))
+	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./cmd/geomq"))
 	return binary{"The storage engine", subject, program}, err
 }
 

@@ -1,4 +1,4 @@
-//go:build slow && stores && engine
+//go:build slow && stores
 
 package stores
 

@@ -1,5 +1,0 @@
-//go:build !engine
-
-package configs
-
-const defaultFlush = FlushAsync

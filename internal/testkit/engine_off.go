@@ -1,5 +1,0 @@
-//go:build !engine
-
-package testkit
-
-var binaryFlags []string
