@@ -47,13 +47,11 @@ type Broker struct {
 	*cluster.Inventory // set when the first server starts
 	reports            *cluster.Reports
 	gate               *gate.Gate
-	isolation          *cluster.Isolation
 	infos              access.Infos
 	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
 	// streams.
 	configs jsapi.Locks
-	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
-	stale   datadir.StaleDirs // directories to remove before the next server starts
+	unsaved sync.Map // logs whose last update failed: the server may have applied it without persisting it
 	owners  storage.Owners
 	blocks  *blocks.Manager
 	store   *logstore.Store // nil unless UsesEngine
@@ -131,13 +129,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.consumers = newConsumers(ctx, b)
 	b.engine = embedded.New(b.embedded(ctx))
 	b.openGate(ctx)
-	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
-		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered() || UsesEngine, Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
-	})
-	if err == nil {
-		err = b.start(ctx)
-	}
-	if err != nil {
+	if err := b.start(ctx); err != nil {
 		b.Close()
 		if errors.Is(err, errRegionConverts) {
 			return Open(ctx, cfg)
@@ -184,16 +176,12 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 	}
 	c.Unloadable = b.blocks.Unloadable
 	c.Leading = func(s *server.Server, account, stream string) {
-		b.isolation.Elected(s, account, stream)
 		b.installTapAtLeader(s, account, stream)
 		if id, err := geo.ParseCommitLog(stream); err == nil {
 			b.consumers.Cursors().Elected(id)
 		}
 	}
 	c.Before = func(opts *server.Options) error {
-		if err := b.stale.Remove(); err != nil {
-			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
-		}
 		if err := b.blocks.Prepare(b.engine.FailedToDecompress()); err != nil {
 			return err
 		}
@@ -208,16 +196,13 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 		if b.logins != nil {
 			b.logins.Before(opts)
 		}
-		return b.isolation.Hide(opts)
+		return nil
 	}
 	c.Install = func(s *server.Server, use func()) error {
 		if !b.cfg.clustered() && b.cfg.LeafListen == "" {
 			shortcutAcks(s, b.cfg.Log) // before the gate, because the server tries the mappings in order
 		}
-		err := b.gate.Install(s, func() {
-			use()
-			b.isolation.Started()
-		})
+		err := b.gate.Install(s, use)
 		return errors.Join(err, b.teams.Install(s), b.redirects.Apply(b.teams), virtualBroker{b}.holdPulls(s))
 	}
 	return c
@@ -236,7 +221,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.api = b.engine.API()
 	b.startedAPI.Store(b.api)
 	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, AllReported: func() bool { return b.reports.AllReported(b.cfg.Brokers) }}
-	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports).WithStore(b.store, b.roster)
+	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, b.store, b.roster, b.reports)
 	if err := b.blocks.Start(ctx, b.api); err != nil {
 		return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 	}
@@ -261,9 +246,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
-		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
+		b.reports.Exchange(b.api, b.cfg.Stalled)
 		reads := storage.ReadServer{Parts: b.parts, Sender: b.Sender, Suspect: holeReasons{b}.Suspect}
-		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports), reads.Serve(b.api.Conn, b.cfg.Name)); err != nil {
+		if err := reads.Serve(b.api.Conn, b.cfg.Name); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
 	}
@@ -286,13 +271,6 @@ func (b *Broker) start(ctx context.Context) error {
 		b.runUntilClose(ctx, imports.Run)
 	}
 	b.joined.Store(true)
-	again, err := b.isolation.Join(ctx, b.api, b.Inventory)
-	if again {
-		err = b.engine.Restart(ctx)
-	}
-	if err != nil {
-		return err
-	}
 	b.applyTeamLimits()
 	if b.store != nil {
 		b.store.AwaitProducers(ctx)
@@ -435,10 +413,7 @@ func (b *Broker) Conn() *nats.Conn { return b.api.Conn }
 // done to progress. Producers get "no responders" while their log changes its leader. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
 func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
-	if b.store != nil {
-		return b.handOverShards(ctx, fit, progress)
-	}
-	return b.leads().HandOver(ctx, b.reports.CaughtUp(fit), progress)
+	return b.handOverShards(ctx, fit, progress)
 }
 
 // Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
@@ -448,7 +423,7 @@ func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (m
 			return moved, err
 		}
 	}
-	return b.leads().Rebalance(ctx, b.reports.CaughtUp(fit))
+	return b.leads().Rebalance(ctx, fit)
 }
 
 // Outdated returns the other brokers of the cluster that run 0.5.0 or an earlier release.
@@ -456,10 +431,7 @@ func (b *Broker) Outdated() []string { return b.reports.Outdated() }
 
 // TakeLead makes this broker the leader of a replicated log.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
-	if b.store != nil {
-		return b.store.TakeLead(ctx, id)
-	}
-	return b.leads().TakeLead(ctx, id)
+	return b.store.TakeLead(ctx, id)
 }
 
 // Reports returns the other brokers' reports about the logs that they lead.

@@ -16,13 +16,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/cluster"
 	"geomq/broker/log/part"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
@@ -174,16 +171,12 @@ func TestCluster(t *testing.T) {
 	})
 	t.Run("users log in at any broker", func(t *testing.T) { usersAtAnyBroker(t, brokers) })
 	t.Run("a fetch returns no more than requested", func(t *testing.T) { checkFetchLimit(t, brokers) })
-	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { checkRaftSubjects(t, brokers) })
 	for name, w := range writers {
 		t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { appendDuringStepDowns(t, brokers, name, w) })
 	}
-	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
 	t.Run("a reader at a broker without a copy", func(t *testing.T) { readWithoutCopy(t, brokers) })
-	t.Run("a reader at a corrupt follower", func(t *testing.T) { readAtCorruptFollower(t, brokers) })
-	t.Run("Raft internals", func(t *testing.T) { checkRaftInternals(t, brokers) })
 	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
 	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
 	t.Run("entries keep their age and can be republished", func(t *testing.T) {
@@ -251,9 +244,6 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	await(t, func() bool { _, known := l.broker.KnownLeader(id); return !known })
-	if !UsesEngine && !l.broker.server().JetStreamIsStreamLeader(datadir.AppAccount, id.Stream()) {
-		t.Error("the loss of quorum was not detected before the leader stepped down, which takes seconds")
-	}
 }
 
 // checkFetchLimit checks that only one broker serves a fetch, whichever receives it. Clients drop excess messages.
@@ -276,21 +266,6 @@ func checkFetchLimit(t *testing.T, brokers []*Broker) {
 			if sent := info.Delivered.Consumer; sent != uint64(got+10) {
 				t.Fatalf("%s sent %d entries for requests of %d", b.Name(), sent, got+10)
 			}
-		}
-	}
-}
-
-// checkRaftSubjects fails if a new nats-server version changes the subjects of Raft groups. A broker could then vote on
-// logs whose tail it has lost, so cluster.Isolation must be updated.
-func checkRaftSubjects(t *testing.T, brokers []*Broker) {
-	skipOnEngine(t, "a Raft group for each log")
-	for _, b := range brokers {
-		subjects, err := cluster.GroupSubjects(b.cfg.Data)
-		if err != nil || len(subjects) == 0 {
-			t.Errorf("%s has a copy of a log, and finds the subjects %q, %v", b.Name(), subjects, err)
-		}
-		for _, subject := range subjects {
-			await(t, func() bool { return b.server().SystemAccount().SubscriptionInterest(subject) })
 		}
 	}
 }
@@ -365,33 +340,6 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 	sameEntries(t, readTo(t, l, 1, last), all)
 }
 
-// renewWhileOpening simulates brokers that return one by one after a power failure. Each requests the configured number
-// of copies while the first rebuilds them.
-func renewWhileOpening(t *testing.T, brokers []*Broker) {
-	skipOnEngine(t, "copies that diverge after a power failure")
-	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
-	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	renewed := make(chan error)
-	go func() { renewed <- l.RenewCopies(deadline(t)) }()
-	await(t, func() bool {
-		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
-		return err == nil && info.Config.Replicas == 1
-	})
-	if _, err := brokers[1].OpenOrigin(deadline(t), cfg); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-renewed; err != nil {
-		t.Fatal(err)
-	}
-	await(t, func() bool {
-		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
-		return err == nil && cluster.Settled(info, len(brokers)) == len(brokers)
-	})
-}
-
 // skipOnAllCopies skips more offsets than could be filled individually, as recovery after a power failure must, and
 // checks every copy.
 func skipOnAllCopies(t *testing.T, brokers []*Broker) {
@@ -408,9 +356,8 @@ func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 	skip(t, l, through+5, through+8)
 	for _, b := range brokers {
 		await(t, func() bool {
-			own, err := b.OwnCopies()
-			has := own[id].Extent
-			return err == nil && has.First == 1 && has.Last == through+8 && has.Entries == 15
+			has := b.OwnCopies()[id]
+			return has.First == 1 && has.Last == through+8 && has.Entries == 15
 		})
 	}
 	sameEntries(t, readTo(t, l, 1, through+5), append(makeEntries(1, 10), makeEntries(through+1, through+5)...))
@@ -425,9 +372,6 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	l = atLeader(t, brokers, l)
 	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
 	at := must.Get(follower.Lookup(deadline(t), id))(t)
-	if !UsesEngine { // its followers learn of a commit only at the leader's next tick
-		defer pauseFollower(t, l, follower)()
-	}
 	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
 
 	r := must.Get(at.Read(deadline(t), 1, 1<<20))(t)
@@ -435,25 +379,6 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	sameEntries(t, must.Get(r.NextStored(deadline(t)))(t), makeEntries(1, 3)) // I14
 	if entries := must.Get(r.NextStored(deadline(t)))(t); len(entries) > 0 {
 		t.Errorf("read %d entries after the last", len(entries))
-	}
-}
-
-// pauseFollower keeps a follower from applying entries. Meanwhile it must not be eligible as a leader.
-func pauseFollower(t *testing.T, l *CommitLog, follower *Broker) (resume func()) {
-	var raft server.RaftNode
-	await(t, func() bool {
-		stream, err := private.StreamOf(follower.server(), datadir.AppAccount, l.id.Stream())
-		if err == nil {
-			raft, err = stream.Raft()
-		}
-		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
-	})
-	t.Cleanup(raft.ResumeApply)
-	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
-	await(t, func() bool { return !eligible(follower.Name()) })
-	return func() {
-		raft.ResumeApply()
-		await(t, func() bool { return eligible(follower.Name()) })
 	}
 }
 
@@ -516,51 +441,6 @@ type noReasons struct{}
 func (noReasons) Explained(context.Context, geo.CommitLog) (geo.Ranges, error) { return nil, nil }
 func (noReasons) Suspect(geo.CommitLog, geo.Offset)                            {}
 
-// A follower's copy has a hole that the others do not have.
-func readAtCorruptFollower(t *testing.T, brokers []*Broker) {
-	skipOnEngine(t, "holes that only one copy has")
-	id := geo.CommitLog{Log: "CORRUPT", Queue: geo.SoleQueue, Origin: "us-east"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l = atLeader(t, brokers, l)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 9))
-	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
-	var local private.Copy
-	await(t, func() (ok bool) {
-		local, ok = follower.api.LocalCopy(id.Stream())
-		return ok && local.End() == 9
-	})
-	at, err := follower.Lookup(deadline(t), id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if removed, err := local.Store.RemoveMsg(5); !removed {
-		t.Fatal(err)
-	}
-	for _, e := range makeEntries(4, 5) {
-		if when, err := at.OriginTime(deadline(t), e.Offset); err != nil || !when.Equal(e.When()) {
-			t.Errorf("offset %d has the time %v, %v, want %v", e.Offset, when, err, e.When())
-		}
-	}
-	r := replayed(t, at, 1)
-	sameEntries(t, upTo(t, r, 9), makeEntries(1, 9))
-	appendAll(t, l, storage.AppenderConfig{Last: 9}, makeEntries(10, 11))
-	sameEntries(t, upTo(t, r, 11), makeEntries(10, 11))
-}
-
-// If this fails, a failed broker is detected only by the server's timeouts. Update private/raft.go.
-func checkRaftInternals(t *testing.T, brokers []*Broker) {
-	nodes, err := private.RaftNodes(brokers[0].server())
-	if err != nil || len(nodes) == 0 || nodes[0].ID() != private.RaftID(brokers[0].Name()) {
-		t.Fatalf("%d Raft nodes, %v", len(nodes), err)
-	}
-	if _, err := private.PostponeHeartbeat(nodes[0]); err != nil {
-		t.Error(err)
-	}
-}
-
 // atLeader returns the log's handle on the broker that leads it.
 func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 	t.Helper()
@@ -577,26 +457,16 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 	return at
 }
 
-// writesDirectly reports whether Appenders can call the server directly for the log.
-func writesDirectly(l *CommitLog) bool {
-	if UsesEngine {
-		return l.broker.store.Leads(l.id)
-	}
-	_, err := private.WriterOf(l.broker.server(), datadir.AppAccount, l.id.Stream())
-	return err == nil
-}
+// writesDirectly reports whether the handle's broker leads the log.
+func writesDirectly(l *CommitLog) bool { return l.broker.store.Leads(l.id) }
 
 // stepDown asks the leader to step down. It ignores the timeout that occurs while there is none.
 func stepDown(b *Broker, id geo.CommitLog) {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
-	if UsesEngine && b.store.Leads(id) {
+	if b.store.Leads(id) {
 		_ = b.store.HandOver(ctx, func(string) bool { return true }, func(int, int) {})
 		return
 	}
-	if UsesEngine {
-		_ = b.TakeLead(ctx, id)
-		return
-	}
-	_ = b.api.Call(ctx, "STREAM.LEADER.STEPDOWN."+id.Stream(), nil, nil)
+	_ = b.TakeLead(ctx, id)
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
@@ -32,14 +31,10 @@ func (l *CommitLog) compose(info *server.StreamInfo) {
 	stream := l.stream()
 	openSeals := func(ctx context.Context, copies int) error { return b.openSeals(ctx, id, copies, home) }
 	written := &storage.Ingest{Stream: stream, ID: id, Replica: l.role == streams.Replica, API: b.api, Secret: b.cfg.Secret}
-	l.placementLog = new(cluster.NewPlacement(cluster.PlacementConfig{
-		Stream: stream, ID: id, Broker: b.cfg.Name, API: b.api, Neighbours: b.Neighbours, Placement: home,
-		Replicas: func() int { return l.replicas }, OpenSeals: openSeals,
-	}))
 	l.metadataLog = streams.MetadataOf(id, stream)
 	l.groupConsumers = b.consumers.Log(id, b.gate.Admissions(), stream.End)
 	l.sealLog = new(storage.SealsOf(id, b.seals, info.Config.Replicas, func(ctx context.Context) error { return openSeals(ctx, l.replicas) }))
-	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: b.isolation.Hides})
+	l.fenceLog = storage.NewFencer(storage.FencerConfig{Ingest: written, Hidden: func(string) bool { return false }})
 	l.reading = storage.ReadSource{
 		ID: id, Replica: l.role == streams.Replica, API: b.api, Parts: b.parts,
 		Info: stream.Info, Created: l.Created, End: stream.End, Suspect: holeReasons{b}.Suspect,

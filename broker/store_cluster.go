@@ -115,7 +115,7 @@ func (b *Broker) handOverShards(ctx context.Context, fit func(broker string) boo
 	if err := b.store.HandOver(ctx, fit, progress); err != nil {
 		return fmt.Errorf("%w: %w", cluster.ErrStillLeads, err)
 	}
-	return b.leads().HandOver(ctx, b.reports.CaughtUp(fit), func(int, int) {})
+	return b.leads().HandOver(ctx, fit)
 }
 
 // Behind returns an error until this broker's copies of logs have caught up after its start, and while one cannot be opened.

@@ -228,7 +228,7 @@ func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
 	l := must.Get(c.brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, Replicas: 3}))(t)
 	all := makeEntries(1, 3000)
 	appendAll(t, l, storage.AppenderConfig{}, all)
-	await(t, func() bool { return must.Get(c.brokers[2].OwnCopies())(t)[orders].Extent.Last == 3000 })
+	await(t, func() bool { return c.brokers[2].OwnCopies()[orders].Last == 3000 })
 	c.restart(func(cfg *Config) {
 		files := must.Get(filepath.Glob(filepath.Join(logstore.Dir(cfg.Data), "r3-*", "parts", "1", "*")))(t)
 		if len(files) == 0 {
@@ -240,4 +240,16 @@ func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
 	}, 2)
 	at := must.Get(c.brokers[2].Lookup(deadline(t), orders))(t)
 	sameEntries(t, upTo(t, replayed(t, at, 1), 3000), all)
+}
+
+func flipMiddle(t *testing.T, path string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text[len(text)/2] ^= 0x10
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
 }

@@ -13,31 +13,21 @@ import (
 
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
-// JetStream's stream list takes four seconds if the only broker of a stream has died and the server has not noticed
-// yet. In a cluster the leaders are therefore queried individually and concurrently, and cached state is used for those
-// that do not respond.
-
-const (
-	// replyTimeout is the time without any reply after which the remaining leaders count as unreachable.
-	replyTimeout = 300 * time.Millisecond
-	// namesTimeout limits the wait for the meta leader, which may be the dead broker, before the cached names are used.
-	namesTimeout = 150 * time.Millisecond
-)
+// replyTimeout is the time after which the leaders that have not replied count as unreachable, and their cached state is used.
+const replyTimeout = 300 * time.Millisecond
 
 // Inventory lists a cluster's logs as one broker sees them.
 type Inventory struct {
 	name    string
 	api     *jsapi.Client
-	stale   *datadir.StaleDirs
 	cache   stateCache
 	reports ReportSource
-	store   *logstore.Store // nil if the logs are JetStream's streams
-	roster  *Roster         // nil without a store or a cluster
+	store   *logstore.Store
+	roster  *Roster // nil for a standalone broker
 }
 
 // ReportSource returns the latest report of a log's leader, and whether a broker's disk is stalled. *Reports implements it.
@@ -46,9 +36,9 @@ type ReportSource interface {
 	Stalled(broker string) bool
 }
 
-// NewInventory returns the Inventory of the named broker. Directories to remove before its next start are added to stale.
-func NewInventory(name string, api *jsapi.Client, stale *datadir.StaleDirs, reports ReportSource) *Inventory {
-	return &Inventory{name: name, api: api, stale: stale, reports: reports}
+// NewInventory returns the Inventory of the named broker. roster is nil for a standalone broker.
+func NewInventory(name string, api *jsapi.Client, store *logstore.Store, roster *Roster, reports ReportSource) *Inventory {
+	return &Inventory{name: name, api: api, store: store, roster: roster, reports: reports}
 }
 
 // Held is a snapshot of one CommitLog in a cluster.
@@ -76,7 +66,6 @@ type Held struct {
 	// date from that time, or are empty if it has never responded.
 	Silent   time.Time
 	lastSeen time.Time
-	group    string // the stream's Raft group, see Term
 }
 
 // Agrees reports whether a quorum of the log's copies is online.
@@ -93,21 +82,14 @@ func (h *Held) Agrees() bool {
 // CommitLogs lists the cluster's logs, sorted by stream name. It takes about 300 ms longer if a log's leader does not
 // respond.
 func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
-	if !v.api.Standalone && v.store != nil {
-		return v.queryStore(ctx)
-	}
 	if !v.api.Standalone {
 		return v.queryLeaders(ctx)
 	}
-	logs, err := v.logNames(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
-	}
 	var held []Held
-	for _, id := range logs {
-		info, err := v.api.Current(ctx, id.Stream())
-		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) || jsapi.HasCode(err, uint16(server.JSStreamOfflineReasonErrF)) {
-			continue // deleted in the meantime, or not loaded
+	for _, id := range v.store.Names() {
+		info, err := v.store.Info(ctx, id)
+		if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+			continue // deleted in the meantime
 		}
 		if err != nil {
 			return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
@@ -129,7 +111,7 @@ func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
 	spread, _ := streams.SpreadOf(&info.Config) // an invalid value is rejected when the log is opened
 	return Held{ID: id, Role: role, Extent: streams.Extent(info), Leader: Leader(info, v.name), Copies: Copies(info, v.name), Spread: spread,
 		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[streams.RetiredKey], Taking: info.Config.Metadata[streams.MigrationFenceKey],
-		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), lastSeen: time.Now(), group: groupOf(info),
+		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), lastSeen: time.Now(),
 		Subjects: uint64(info.State.NumSubjects)}, true
 }
 
@@ -151,19 +133,27 @@ func (h *stateCache) timeout() time.Duration {
 	return replyTimeout
 }
 
-// queryLeaders requests each log's stream info from its leader.
+// queryLeaders asks each broker for the logs that it leads.
 func (v *Inventory) queryLeaders(ctx context.Context) ([]Held, error) {
-	existing, err := v.logNames(ctx)
-	if err != nil {
-		return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
-	}
-	streams := make([]string, len(existing))
-	for i, id := range existing {
-		streams[i] = id.Stream()
-	}
-	infos, err := v.api.Infos(ctx, streams, v.cache.timeout())
+	ctx, cancel := context.WithTimeout(ctx, v.cache.timeout())
+	defer cancel()
+	led, silent, err := v.store.Infos(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("query the logs of %s: %w", v.api.Cluster, err)
+	}
+	var existing []geo.CommitLog
+	infos := map[string]*server.StreamInfo{}
+	add := func(stream string, info *server.StreamInfo) {
+		if id, err := geo.ParseCommitLog(stream); err == nil { // otherwise it is a view
+			existing = append(existing, id)
+			infos[stream] = info
+		}
+	}
+	for _, info := range led {
+		add(info.Config.Name, info)
+	}
+	for _, id := range silent {
+		add(id.Stream(), v.store.CopyInfo(id))
 	}
 	return v.merge(existing, infos), nil
 }
@@ -202,31 +192,25 @@ func (v *Inventory) merge(existing []geo.CommitLog, infos map[string]*server.Str
 	return slices.SortedFunc(maps.Values(all), func(a, b Held) int { return cmp.Compare(a.ID.Stream(), b.ID.Stream()) })
 }
 
-// logNames returns the streams that are named like logs, from the meta leader or else from the cache.
-func (v *Inventory) logNames(ctx context.Context) ([]geo.CommitLog, error) {
-	if v.api.Parts != nil {
-		return slices.DeleteFunc(v.api.Parts.Names(), func(id geo.CommitLog) bool {
-			_, err := geo.ParseCommitLog(id.Stream())
-			return err != nil // a view
-		}), nil
-	}
-	v.cache.mu.Lock()
-	known := slices.Collect(maps.Keys(v.cache.logs))
-	v.cache.mu.Unlock()
-	if len(known) > 0 {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, namesTimeout)
-		defer cancel()
-	}
-	names, err := v.api.Names(ctx)
-	if err != nil && jsapi.Temporary(err) && len(known) > 0 {
-		return known, nil
-	}
-	var logs []geo.CommitLog
-	for _, name := range names {
-		if id, err := geo.ParseCommitLog(name); err == nil {
-			logs = append(logs, id)
+// hasLeader reports whether a log has a leader, although that has not answered in time.
+func (v *Inventory) hasLeader(h Held) bool {
+	return v.store.Leads(h.ID) || v.reports.Of(h.ID).Recent()
+}
+
+// Term returns the Raft term of this broker's copy of a log, or 0 if it has no copy or the only one.
+func (v *Inventory) Term(h Held) uint64 { return v.store.CopyTerm(h.ID) }
+
+// Keeps reports whether this broker has files of a log, even if it cannot serve it yet.
+func (v *Inventory) Keeps(id geo.CommitLog) bool { return v.store.Keeps(id) }
+
+// OwnCopies returns the extent of this broker's copy of each log, which may lag behind the leader's.
+func (v *Inventory) OwnCopies() map[geo.CommitLog]geo.Extent {
+	copies := map[geo.CommitLog]geo.Extent{}
+	for _, id := range v.store.Parts() {
+		_, err := geo.ParseCommitLog(id.Stream()) // it fails for a view
+		if info := v.store.CopyInfo(id); err == nil && info != nil {
+			copies[id] = streams.Extent(info)
 		}
 	}
-	return logs, err
+	return copies
 }

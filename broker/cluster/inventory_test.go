@@ -6,6 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -29,7 +30,7 @@ func TestLogOfDeadLeaderIsListedWithNewestKnownEnd(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			api := jsapi.New(jsapi.Config{Server: func() *server.Server { return nil }})
-			v := NewInventory("a", api, nil, fixedReports{id: c.report})
+			v := NewInventory("a", api, logstore.New(logstore.Config{}), nil, fixedReports{id: c.report})
 			v.cache.logs = map[geo.CommitLog]Held{
 				id: {ID: id, Role: streams.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, lastSeen: responded},
 			}

@@ -21,20 +21,3 @@ func TestLeaderChangeIsSignalledOnlyForThatLog(t *testing.T) {
 		}
 	}
 }
-
-func TestBatchesAreUsedOnlyIfAllBrokersAnswerThem(t *testing.T) {
-	reports := NewReports("a")
-	for _, step := range []struct {
-		report string
-		want   bool
-	}{
-		{`{"broker":"b"}`, false}, // c is connected, but has not reported
-		{`{"broker":"c"}`, true},
-	} {
-		reports.receive([]byte(step.report))
-		reports.updatePeers(&message{}, 2)
-		if reports.AnswerBatches() != step.want {
-			t.Errorf("after %s, AnswerBatches is %t", step.report, !step.want)
-		}
-	}
-}

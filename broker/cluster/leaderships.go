@@ -7,23 +7,25 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/datadir"
-	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
-	"geomq/geo"
 )
 
 // ErrStillLeads is returned by HandOver if no other broker can take over the remaining streams. Retry when the others
 // have caught up.
 var ErrStillLeads = errors.New("no other broker can take over this broker's leaderships")
 
-// Leaderships manages the leaderships of one broker in a cluster.
+// transferTimeout limits one leadership transfer.
+const transferTimeout = 3 * time.Second
+
+// Leaderships manages one broker's leaderships in JetStream: those of clients' streams and their consumers, of buckets' mirrors,
+// and of the meta group.
 type Leaderships struct {
 	api  *jsapi.Client
 	name string
@@ -167,10 +169,10 @@ func (l *Leaderships) consumerLeads(ctx context.Context, eligible func(string) b
 	return leads, nil
 }
 
-// HandOver transfers all of this broker's leaderships to brokers that fit accepts, and reports the number of streams
-// done to progress. Producers get "no responders" while their log changes its leader. If some
-// streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
-func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string) bool, progress func(done, total int)) error {
+// HandOver transfers all of this broker's leaderships to brokers that eligible accepts. As with any NATS server, a publish or an
+// acknowledgement during a transfer may get no reply. If some streams could not be transferred, the error wraps ErrStillLeads and
+// the next call retries them.
+func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string) bool) error {
 	if l.api.Standalone {
 		return nil
 	}
@@ -178,16 +180,9 @@ func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string)
 	if err != nil {
 		return err
 	}
-	moves := handOvers(leads, l.name)
-	done := 0
-	for batch := range slices.Chunk(moves, batchSize(len(leads))) {
-		progress(done, len(moves))
-		if err := l.transferAll(ctx, batch); err != nil {
-			return err
-		}
-		done += len(batch)
+	if err := l.transferAll(ctx, handOvers(leads, l.name)); err != nil {
+		return err
 	}
-	progress(len(moves), len(moves))
 	if leads, err = l.consumerLeads(ctx, eligible); err != nil {
 		return err
 	}
@@ -200,8 +195,8 @@ func (l *Leaderships) HandOver(ctx context.Context, eligible func(broker string)
 	return l.stillLeads(ctx)
 }
 
-// batchSize returns how many of a cluster's streams change their leader at a time. A drain or a rebalancing then takes
-// about as many steps with hundreds of logs as with a few.
+// batchSize returns how many of a cluster's streams change their leader at a time. Rebalancing then takes
+// about as many steps with hundreds of streams as with a few.
 func batchSize(streams int) int { return 1 + streams/50 }
 
 // transferMeta moves the meta leadership away from this broker, if it has that.
@@ -283,36 +278,52 @@ func (l *Leaderships) Rebalance(ctx context.Context, eligible func(broker string
 // streams with a local copy, so it may underestimate the peers.
 func (l *Leaderships) balanced() bool {
 	s := l.api.Server()
-	names, err := private.Names(s, datadir.AppAccount)
-	led := map[string]int{}
+	led := map[string]int{s.Node(): 0}
 	replicated := 0
-	for _, name := range names {
-		raft, err := embedded.RaftOf(s, name)
-		if err != nil {
-			return false
+	for name, group := range l.raftGroups() {
+		if !strings.HasPrefix(name, "S-") { // it is a consumer's
+			continue
 		}
-		if raft != nil {
-			for _, peer := range raft.Peers() {
-				led[peer.ID] += 0
-			}
-			led[raft.GroupLeader()]++
-			replicated++
+		for peer := range group.Peers {
+			led[peer] += 0
 		}
+		led[group.Leader]++
+		replicated++
 	}
-	return err == nil && len(led) > 0 && led[s.Node()] < slices.Min(slices.Collect(maps.Values(led)))+imbalance(replicated)
+	return led[s.Node()] < slices.Min(slices.Collect(maps.Values(led)))+imbalance(replicated)
 }
 
-// TakeLead makes this broker the leader of a replicated log.
-func (l *Leaderships) TakeLead(ctx context.Context, id geo.CommitLog) error {
+// raftGroups returns the Raft groups of the logs' account in which this broker is a member, by name.
+func (l *Leaderships) raftGroups() map[string]server.RaftzGroup {
+	status := l.api.Server().Raftz(&server.RaftzOptions{AccountFilter: datadir.AppAccount})
+	if status == nil {
+		return nil
+	}
+	return (*status)[datadir.AppAccount]
+}
+
+// transfer asks a leader to step down, and waits until the stream or consumer has a leader again.
+func (l *Leaderships) transfer(ctx context.Context, m move) error {
 	ctx, cancel := context.WithTimeout(ctx, transferTimeout)
 	defer cancel()
-	request := server.JSApiLeaderStepdownRequest{Placement: &server.Placement{Preferred: l.name}}
-	err := l.api.Call(ctx, "STREAM.LEADER.STEPDOWN."+id.Stream(), request, nil)
-	if errors.Is(err, context.DeadlineExceeded) {
-		return nil // the stream has lost its leader, or has a new one that missed the request
+	kind, name := "STREAM", m.stream
+	if m.consumer != "" {
+		kind, name = "CONSUMER", m.stream+"."+m.consumer
+	}
+	request := server.JSApiLeaderStepdownRequest{Placement: &server.Placement{Preferred: m.to}}
+	err := l.api.Call(ctx, kind+".LEADER.STEPDOWN."+name, request, nil)
+	if _, refused := errors.AsType[*server.ApiError](err); refused || jsapi.Temporary(err) {
+		return nil // it has been removed, or its group has changed; the caller lists the leaders again
 	}
 	if err != nil {
-		return fmt.Errorf("hand over %s to %s: %w", id.Stream(), l.name, err)
+		return fmt.Errorf("hand over %s to %s: %w", m.leadership, m.to, err)
 	}
+	_ = jsapi.Retry(ctx, func() error { // after the timeout, the group holds an election
+		var info struct{ Cluster server.ClusterInfo }
+		if err := l.api.Read(ctx, kind+".INFO."+name, nil, &info); err != nil || info.Cluster.Leader != "" {
+			return err
+		}
+		return jsapi.ErrNotYet
+	})
 	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
+	"geomq/internal/sys"
 )
 
 // evacuationInterval is the time between checks of a broker's remaining copies. Each lists all streams.
@@ -24,10 +25,9 @@ const electionsTimeout = 20 * time.Second
 
 // Membership removes brokers from a cluster. Its methods can be repeated after an error or a crash.
 type Membership struct {
-	api *jsapi.Client
-	// roster is nil unless the logs of a cluster are in store.
+	api    *jsapi.Client
 	store  *logstore.Store
-	roster *Roster
+	roster *Roster // nil for a standalone broker
 }
 
 // Membership returns the Membership of the Inventory's cluster.
@@ -263,4 +263,11 @@ func (m Membership) awaitVacant(ctx context.Context, member jsapi.Member, step f
 			return err
 		}
 	}
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	if sys.Sleep(ctx, d) {
+		return nil
+	}
+	return context.Cause(ctx)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
@@ -84,7 +85,7 @@ func (m Membership) deleteSenderStream(ctx context.Context, member jsapi.Member)
 	if err != nil || !slices.Contains(names, stream) {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, pollInterval)
+	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
 	defer cancel()
 	_ = m.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) // only that member would respond
 	return jsapi.ErrNotYet

@@ -2,11 +2,9 @@ package cluster
 
 import (
 	"fmt"
-	"os"
 	"slices"
 
-	"geomq/broker/server/datadir"
-	"geomq/geo"
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // Neighbours returns the sorted names of the connected brokers, including this one. Another broker whose disk is stalled
@@ -26,11 +24,7 @@ func (v *Inventory) Neighbours() ([]string, error) {
 	return slices.Compact(near), nil
 }
 
-// Keeps reports whether this broker has files of a log, even if it cannot serve it yet.
-func (v *Inventory) Keeps(id geo.CommitLog) bool {
-	if v.store != nil {
-		return v.store.Keeps(id)
-	}
-	_, err := os.Stat(datadir.Stream(v.api.Data, id.Stream()))
-	return err == nil
+func hasRoute(s *server.Server, broker string) bool {
+	routes, err := s.Routez(nil)
+	return err != nil || slices.ContainsFunc(routes.Routes, func(r *server.RouteInfo) bool { return r.RemoteName == broker })
 }

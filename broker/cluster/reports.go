@@ -7,18 +7,15 @@ import (
 	"maps"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
-	"geomq/broker/server/embedded"
-	"geomq/broker/server/private"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
-// Every node needs each log's leader and end several times a second, and the JetStream API takes about 0.3 ms per
-// request. Each broker therefore reports all the logs that it leads in one message, which replaces its previous report.
-// If a report is lost or late, callers fall back to the API.
+// Every node needs each log's leader and end several times a second. Each broker therefore reports all the logs that it leads in
+// one message, which replaces its previous report. If a report is lost or late, callers fall back to asking the leader.
 
 const (
 	// ReportInterval is the time between two reports of a broker.
@@ -46,12 +43,6 @@ func (r Report) Recent() bool { return time.Since(r.At) < 2*ReportInterval }
 type message struct {
 	Broker string                `json:"broker"`
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
-	// Settled means that all of the broker's Raft groups have a live leader.
-	Settled bool `json:"settled,omitempty"`
-	// CatchingUp means that the broker is fetching or repairing a copy of a stream.
-	CatchingUp bool `json:"catching_up,omitempty"`
-	// Delay is the broker's recent scheduling delay.
-	Delay time.Duration `json:"delay,omitempty"`
 	// Cursors counts the cursors on the logs that the broker leads.
 	Cursors map[string]int `json:"cursors,omitempty"`
 	// Generation is the sender's value of that constant.
@@ -60,29 +51,23 @@ type message struct {
 	// this field they would convert the cluster's cursors to JetStream consumers.
 	SupportsCursors bool `json:"supports_cursors"`
 
-	id   string // in Raft groups
 	at   time.Time
 	text string
 }
 
 // equal reports whether two reports have the same encoding.
 func (m *message) equal(other *message) bool {
-	sameHealth := m.Settled == other.Settled && m.CatchingUp == other.CatchingUp && m.Delay == other.Delay
-	return m.Broker == other.Broker && sameHealth && maps.Equal(m.Ends, other.Ends) && maps.Equal(m.Cursors, other.Cursors)
+	return m.Broker == other.Broker && maps.Equal(m.Ends, other.Ends) && maps.Equal(m.Cursors, other.Cursors)
 }
 
 // Reports holds the reports of a cluster's other brokers. It is safe for concurrent use.
 type Reports struct {
 	name    string
-	id      string                // in Raft groups
 	cursors func() map[string]int // set before Exchange
 	updates sys.Signal
 	leaders leaderWatch
 	stop    func()
 	sending sync.WaitGroup
-
-	// The monitor updates these with each report. See updatePeers.
-	batches, catchingUp atomic.Bool
 
 	mu     sync.Mutex           // guards the fields below
 	last   map[string]message   // by broker
@@ -91,22 +76,18 @@ type Reports struct {
 
 // NewReports returns the Reports of the named broker, which are empty until Exchange.
 func NewReports(name string) *Reports {
-	return &Reports{name: name, id: private.RaftID(name), updates: sys.NewSignal(), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
+	return &Reports{name: name, updates: sys.NewSignal(), stop: func() {}, last: map[string]message{}, stalls: map[string]time.Time{}}
 }
 
-// Exchange starts sending and receiving reports, and detecting failed brokers, until Close. stalled reports whether
-// this broker's disk is stalled, and may be nil.
-func (r *Reports) Exchange(engine *embedded.Server, brokers int, stalled func() bool) {
+// Exchange starts sending and receiving reports, until Close. stalled reports whether this broker's disk is stalled, and may be nil.
+func (r *Reports) Exchange(api *jsapi.Client, stalled func() bool) {
 	ctx, stop := context.WithCancel(context.Background())
 	r.stop = stop
-	if stalled == nil {
-		stalled = func() bool { return false }
+	sender := &reporter{reports: r, api: api}
+	r.sending.Go(func() { sender.run(ctx) })
+	if stalled != nil {
+		r.sending.Go(func() { sender.announceStalls(ctx, stalled) })
 	}
-	m := &monitor{reports: r, api: engine.API(), brokers: brokers, stalled: stalled, discard: engine.DiscardRaftLogs}
-	r.sending.Go(func() { m.run(ctx) })
-	r.sending.Go(func() { m.runHeartbeats(ctx) })
-	r.sending.Go(func() { m.announceStalls(ctx) })
-	r.sending.Go(func() { m.syncMemberships(ctx) })
 }
 
 func (r *Reports) receiveStall(broker string) {
@@ -163,7 +144,6 @@ func (r *Reports) receive(body []byte) {
 	if json.Unmarshal(body, &m) != nil || m.Broker == r.name {
 		return
 	}
-	m.id = private.RaftID(m.Broker)
 	r.mu.Lock()
 	before := r.last[m.Broker]
 	r.last[m.Broker] = m
@@ -179,9 +159,8 @@ func (r *Reports) receive(body []byte) {
 
 // Of returns the newest report of a log. If two are recent, leadership has just moved, and the one with the higher end
 // wins.
-func (r *Reports) Of(id geo.CommitLog) Report { return r.ofStream(id.Stream()) }
-
-func (r *Reports) ofStream(stream string) (found Report) {
+func (r *Reports) Of(id geo.CommitLog) (found Report) {
+	stream := id.Stream()
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range r.last {
@@ -196,17 +175,6 @@ func (r *Reports) ofStream(stream string) (found Report) {
 		}
 	}
 	return found
-}
-
-// CaughtUp restricts eligible to brokers that are not fetching a copy. Raft considers such a follower current, but it cannot
-// become the leader, and each attempt leaves it without a leader to fetch from.
-func (r *Reports) CaughtUp(eligible func(broker string) bool) func(broker string) bool {
-	return func(broker string) bool {
-		r.mu.Lock()
-		catchingUp := r.last[broker].CatchingUp
-		r.mu.Unlock()
-		return !catchingUp && eligible(broker)
-	}
 }
 
 // LeaderChange returns a channel that is closed when any broker, including this one, next begins or ceases to report a log.

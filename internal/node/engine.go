@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"geomq/broker/server/datadir"
-	"geomq/internal/node/availability/placement"
 	"geomq/internal/node/replication/controllog"
 	"geomq/internal/node/replication/recovery"
 	"geomq/internal/node/service"
@@ -30,8 +29,6 @@ type supervisor struct {
 	shared     *service.Shared
 	workers    *workerSet
 	duplicates *recovery.DuplicateGuard
-	placement  *placement.Reconciler
-	balancer   *placement.Balancer
 	events     controllog.Recorder
 	restart    *restartSignal
 	tasks      []func(context.Context) // restarted with the broker
@@ -66,10 +63,6 @@ func (s *supervisor) awaitFailure(ctx context.Context) error {
 			return err
 		}
 		if err := s.shared.Broker.Engine().Failing(); err != nil {
-			return err
-		}
-		if err := s.placement.TakeRestartRequest(); err != nil {
-			s.balancer.Leave()
 			return err
 		}
 	}

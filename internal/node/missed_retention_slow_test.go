@@ -52,11 +52,7 @@ func (w *deployment) missLongerRetention(down geo.Region, others ...geo.Region) 
 // awaitOwnCopy waits until a node's own copy of the log begins with the second entry.
 func (w *deployment) awaitOwnCopy(at geo.Region) {
 	testkit.Await(w.t, 30*time.Second, func(context.Context) error {
-		copies, err := w.nodes[at].Broker().OwnCopies()
-		if err != nil {
-			return err
-		}
-		if extent := copies[orders].Extent; extent.First != 2 || extent.Entries != keptEntries-1 {
+		if extent := w.nodes[at].Broker().OwnCopies()[orders]; extent.First != 2 || extent.Entries != keptEntries-1 {
 			return fmt.Errorf("the copy of %s is %+v", at, extent)
 		}
 		return nil

@@ -67,7 +67,6 @@ func (s *statusExtension) findings() (all []api.Problem) {
 			all = append(all, api.Problem{Kind: kind, Region: cfg.Region, Node: cfg.Node, Text: text})
 		}
 	}
-	add(api.ProblemLog, s.components.placement.Problems())
 	add(api.ProblemLog, s.components.logAdmin.PurgeProblems(s.metadata.formerOrigins))
 	all = append(all, s.components.logAdmin.UnlistedOrphans()...)
 	add(api.ProblemRegion, s.shared.Role.Problems())

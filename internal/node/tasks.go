@@ -117,7 +117,7 @@ func (n *Node) newSupervisor() *supervisor {
 	c := n.components
 	return &supervisor{
 		shared: &n.shared, workers: n.workers, events: n.events, restart: &n.restart,
-		duplicates: c.duplicates, placement: c.placement, balancer: c.balancer,
+		duplicates: c.duplicates,
 		tasks: []func(context.Context){
 			n.shared.Role.Run,
 			n.followControlLogs,

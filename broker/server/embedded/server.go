@@ -188,19 +188,6 @@ func (e *Server) RepairDiverged(stream string, repair func() error) error {
 	return err
 }
 
-// DiscardRaftLogs makes the server fail, and the next Restart remove its logs of these Raft groups. The streams are kept.
-// It does nothing with SyncAlways, where the server rebuilds the end of each stream from its Raft log.
-func (e *Server) DiscardRaftLogs(groups []string) {
-	if len(groups) == 0 || e.cfg.SyncAlways {
-		return
-	}
-	for _, group := range groups {
-		e.discarded.Add(datadir.Group(e.cfg.Data, group))
-	}
-	e.Running().Errorf(ownWriteError+"the Raft logs %v do not match their streams, as after a power failure: "+
-		"the broker discards these logs and catches up from the next leaders", groups)
-}
-
 // Restart replaces the server with a new one that has the same name, ports and data, and waits until JetStream
 // responds. Connections from Connect reconnect automatically, and those from Dial fail. After an error no server is
 // running; retry once the cause is fixed. End cancels a Restart with jsapi.ErrClosed.
@@ -224,7 +211,11 @@ func (e *Server) Restart(ctx context.Context) error {
 }
 
 func (e *Server) restart(ctx context.Context) error {
-	e.DiscardRaftLogs(mismatchedGroups(e.current, e.log)) // only a holder of e.restarting replaces the two
+	if !e.cfg.SyncAlways { // otherwise the server rebuilds the end of each stream from its Raft log
+		for _, group := range mismatchedGroups(e.current, e.log) { // only a holder of e.restarting replaces the two
+			e.discarded.Add(datadir.Group(e.cfg.Data, group))
+		}
+	}
 	e.stop()
 	if err := e.recoverFromFailedSync(); err != nil {
 		return err
@@ -286,21 +277,8 @@ func retryOn(ctx context.Context, target error, attempt func() error) error {
 func (e *Server) stop() {
 	if s := e.Running(); s != nil {
 		e.syncer.SyncTails(e.cfg.Data)
-		abortCatchUps(s)
 		s.Shutdown()
 		s.WaitForShutdown()
-	}
-}
-
-// abortCatchUps stops the Raft members that wait for the entries of a leader that does not exist. They retry every 5 s, and
-// Shutdown would wait for a random number of those attempts for each stream in turn. After an attempt, a stopped member still
-// makes another in half of the cases, but all streams do so in parallel.
-func abortCatchUps(s *server.Server) {
-	nodes, _ := private.RaftNodes(s) // without them, the shutdown only takes longer
-	for _, node := range nodes {
-		if paused, _ := private.ApplyPaused(node); paused && node.Leaderless() {
-			node.Stop()
-		}
 	}
 }
 

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -75,10 +74,8 @@ type Client struct {
 	// In a cluster, these limit the requests of each kind. The meta group applies creations and updates one at a time.
 	reads, creations, updates limiter
 
-	local   localStreams
-	copying Locks                   // serializes the copying of each stream's configuration
-	leaders atomic.Pointer[leaders] // nil before ServeBatches
-	account string                  // a team's account, or empty for the logs' account
+	copying Locks  // serializes the copying of each stream's configuration
+	account string // a team's account, or empty for the logs' account
 }
 
 // In returns a Client for another account.
@@ -201,8 +198,6 @@ func (c *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamI
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	// Repeating this request for hundreds of streams would delay their elections, so we wait with a cheaper one.
-	c.leaders.Load().query(ctx, stream, batchTimeout)
 	backoff := sys.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
 	for {
 		info, err := c.infoNow(ctx, stream)
@@ -254,23 +249,6 @@ func (c *Client) Streams(ctx context.Context, each func(*server.StreamInfo)) err
 			each(info)
 		}
 	})
-}
-
-// Missing returns the streams that did not respond, by name. The value is the cluster's info if all of a stream's
-// brokers are offline, and otherwise nil.
-func (c *Client) Missing(ctx context.Context) (map[string]*server.StreamInfo, error) {
-	missing := map[string]*server.StreamInfo{}
-	err := c.pages(ctx, func(page *server.JSApiStreamListResponse) {
-		for _, name := range page.Missing {
-			missing[name] = nil
-		}
-		for _, info := range page.Streams {
-			if _, is := missing[info.Config.Name]; is {
-				missing[info.Config.Name] = info
-			}
-		}
-	})
-	return missing, err
 }
 
 func (c *Client) pages(ctx context.Context, each func(*server.JSApiStreamListResponse)) error {

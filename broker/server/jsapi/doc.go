@@ -9,9 +9,6 @@
 // Requests to endpoints that geomq intercepts for clients go through the system account (endpoints.go). After Create
 // and UpdateStream, call SyncConfiguration to make the change durable.
 //
-// In a cluster, StreamInfo and StoredInfo are expensive. Periodic work must use Current, Seen or Infos, which query the
-// leaders in batches (leaders.go).
-//
 // # Failure
 //
 // Server errors are returned as *server.ApiError, and Refusal and Overlap convert some of them. Temporary recognizes

@@ -44,18 +44,7 @@ func (c *Client) Leads(stream string) bool {
 	if id, isPart := c.partOf(stream); isPart && !c.Standalone {
 		return c.Parts.Leads(id)
 	}
-	return c.Standalone || c.leaderStore(stream) != nil
-}
-
-// leaderStore is like Store, but also returns the store of a stream that this broker leads with a quorum.
-func (c *Client) leaderStore(stream string) server.StreamStore {
-	if c.Standalone {
-		return c.Store(stream)
-	}
-	if found := c.led(stream); found != nil && found.hasQuorum() {
-		return found.store
-	}
-	return nil
+	return c.Standalone || IsStreamLeader(c.Server(), stream)
 }
 
 // LocalInfo returns a stream's state and persisted configuration from its local store, or nil if an API request is needed.
@@ -85,12 +74,6 @@ func (c *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamI
 func (c *Client) Current(ctx context.Context, stream string) (*server.StreamInfo, error) {
 	if id, isPart := c.partOf(stream); isPart {
 		return c.Parts.Info(ctx, id)
-	}
-	if info := c.ledInfo(stream, false); info != nil && ctx.Err() == nil {
-		return info, nil
-	}
-	if leaders := c.leaders.Load(); leaders != nil {
-		return leaders.info(ctx, stream)
 	}
 	if s, info := c.Server(), c.LocalInfo(ctx, stream); s != nil && info != nil {
 		found, err := private.StreamOf(s, datadir.AppAccount, stream)
@@ -136,7 +119,7 @@ func (c *Client) NewestAt(ctx context.Context, stream, subject string) (*server.
 
 // NextAt is like NewestAt for the first message from a sequence on.
 func (c *Client) NextAt(ctx context.Context, stream, subject string, from uint64) (*server.StoredMsg, error) {
-	if store := c.leaderStore(stream); store != nil {
+	if store := c.Store(stream); store != nil {
 		if found, _, err := store.LoadNextMsg(subject, !server.IsValidLiteralSubject(subject), from, nil); err == nil { // otherwise the API reports the reason
 			return StoredMsg(found), nil
 		}
@@ -152,34 +135,10 @@ func (c *Client) LastFor(ctx context.Context, stream, subject string) (last *ser
 	if ctx.Err() != nil {
 		return nil, false
 	}
-	if store := c.leaderStore(stream); store != nil {
+	if store := c.Store(stream); store != nil {
 		return lastIn(store, subject)
 	}
-	leader := c.leaders.Load().query(ctx, stream, batchTimeout)
-	if leader == nil || c.led(stream) != nil { // in the second case, this leader has no quorum
-		return nil, false
-	}
-	if leader.State.Msgs == 0 {
-		return nil, true
-	}
-	// A follower's copy may lag, and a read that finds it corrupt removes messages. We therefore trust it only if it
-	// matches the leader's both before and after the read.
-	store, err := c.LocalStore(stream)
-	if err != nil || !hasState(store, &leader.State) {
-		return nil, false
-	}
-	last, sure = lastIn(store, subject)
-	if !hasState(store, &leader.State) {
-		return nil, false
-	}
-	return last, sure
-}
-
-func hasState(store server.StreamStore, want *server.StreamState) bool {
-	var have server.StreamState
-	store.FastState(&have)
-	sameEnds := have.FirstSeq == want.FirstSeq && have.LastSeq == want.LastSeq && have.LastTime.Equal(want.LastTime)
-	return sameEnds && have.Msgs == want.Msgs && have.Bytes == want.Bytes
+	return nil, false
 }
 
 func lastIn(store server.StreamStore, subject string) (last *server.StoredMsg, sure bool) {
@@ -192,7 +151,7 @@ func lastIn(store server.StreamStore, subject string) (last *server.StoredMsg, s
 
 // Message returns a message from the stream's leader. If there is none, the error has CodeNoMessage.
 func (c *Client) Message(ctx context.Context, stream string, sequence uint64) (*server.StoredMsg, error) {
-	if store := c.leaderStore(stream); store != nil && sequence > 0 && ctx.Err() == nil {
+	if store := c.Store(stream); store != nil && sequence > 0 && ctx.Err() == nil {
 		defer c.Recent.Used(store, sequence)
 		if found, err := store.LoadMsg(sequence, nil); err == nil { // otherwise the API reports the reason
 			return StoredMsg(found), nil
@@ -248,7 +207,6 @@ func (c *Client) Create(ctx context.Context, want server.StreamConfig) error {
 // arrived for timeout.
 func (c *Client) Infos(ctx context.Context, streams []string, timeout time.Duration) (map[string]*server.StreamInfo, error) {
 	infos := map[string]*server.StreamInfo{}
-	streams = c.leaders.Load().list(ctx, streams, timeout, infos)
 	if len(streams) == 0 {
 		return infos, nil
 	}

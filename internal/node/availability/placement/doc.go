@@ -1,6 +1,6 @@
 // Package placement maintains the copies of a region's logs, and their leaders, on the brokers of a cluster.
 //
-// A Reconciler checks that there are enough copies, that they are complete, and that they have a leader.
+// A Reconciler checks that there are enough copies, and describes them and their leaders.
 //
 // A Balancer transfers stream leadership between the brokers of a region. A broker that leads more than its share
 // transfers some, and one that is drained, out of disk space or stopping transfers all.
@@ -19,7 +19,5 @@
 //
 // All types are safe for concurrent use.
 //
-// After disk corruption, JetStream serves a copy as if it were complete. A Reconciler compares this broker's copies
-// with their leaders'. A copy that is missing entries is fetched again, which requires a broker restart (see
-// TakeRestartRequest). While brokers do not respond, their last reported state is used.
+// While brokers do not respond, their last reported state is used.
 package placement
