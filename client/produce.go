@@ -29,8 +29,7 @@ const (
 // PublishConfig configures Publish.
 type PublishConfig struct {
 	URL string
-	// Subject is the topic; with Key the message goes to Subject.Token(Key). Each distinct subject takes about 100
-	// bytes of memory in every copy of the log.
+	// Subject is the topic; with Key the message goes to Subject.Token(Key).
 	Subject string
 	Key     *string
 	Body    []byte

@@ -38,8 +38,7 @@ type ProducerConfig struct {
 
 // Message is a message to publish.
 type Message struct {
-	// Subject is the topic; with Key the message goes to Subject.Token(Key). Each distinct subject takes about 100
-	// bytes of memory in every copy of the log.
+	// Subject is the topic; with Key the message goes to Subject.Token(Key).
 	Subject string
 	Key     *string
 	Body    []byte

@@ -180,7 +180,7 @@ func logContents(s *detailView, st *api.Status, l *api.Log) {
 			term.Count(l.Entries), term.Bytes(l.Bytes), term.Since(l.LastTime, st.At))
 	}
 	if l.Subjects > 0 {
-		s.pair("subjects", "%s distinct, about %s of memory", term.Count(l.Subjects), term.Bytes(l.Subjects*geo.SubjectMemory))
+		s.pair("subjects", "about %s distinct", term.Count(l.Subjects))
 	}
 	if len(l.Copies) > 1 {
 		for _, c := range l.Copies {

@@ -14,7 +14,7 @@ func TestLogShowHasRecoveryProgressAndSubjects(t *testing.T) {
 		Opening: &api.Opening{State: "pulling", Percent: &percent, RemainingSeconds: &remaining},
 	}}
 	text := strings.Join(logDetails(newCLI(nil).app.out, &api.Status{}, logs), "\n")
-	contains(t, text, "42 % fetched, about 12 min remaining", "2,000,000 distinct, about ")
+	contains(t, text, "42 % fetched, about 12 min remaining", "about 2,000,000 distinct")
 }
 
 func TestLogShowOfEmptyLog(t *testing.T) {

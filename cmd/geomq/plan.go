@@ -3,7 +3,6 @@ package main
 import (
 	"errors"
 	"fmt"
-	"math"
 	"strconv"
 	"strings"
 	"time"
@@ -20,7 +19,7 @@ import (
 type planFlags struct {
 	plan.Load
 
-	rate, size, subjects                 string
+	rate, size                           string
 	rtt, loss, outage, catchUp, retained string
 	log                                  string
 }
@@ -35,8 +34,8 @@ func newPlan(a *app) *cobra.Command {
 data would be lost with a region, and how long it takes to rebuild one. No node
 is contacted.
 
-Each distinct subject takes about 100 bytes of memory in every copy of a log. If
-subjects contain a key, such as an order number, pass --subjects.
+The disk space is that for messages which do not compress. JSON events take
+about a sixth of it.
 
 --logs, --queues and --groups add to the memory. With --copies 3, they also give
 the cost of an idle cluster. --rate is the total of all logs, and the figures
@@ -81,7 +80,6 @@ or the ratio that "geomq link show" reports for your own messages.`,
 	f.IntVar(&l.Queues, "queues", 1, "number of `QUEUES` of each log")
 	f.IntVar(&l.Groups, "groups", 0, "number of consumer `GROUPS` on all logs together")
 	f.IntVar(&l.Confirm, "confirm", 0, "number of other `REGIONS` that must store a message before it is acknowledged (RPO 0)")
-	f.StringVar(&l.subjects, "subjects", "1000", "number of distinct `SUBJECTS` that each region with producers uses within the retention")
 	f.Float64Var(&l.Compression, "compression", 0, "compression ratio of links, such as 3 (default: as measured with JSON events)")
 	f.Float64Var(&l.Price, "price", 0, "egress `PRICE` per gigabyte, e.g. 0.02")
 	f.StringVar(&l.log, "log", "ORDERS", "name of the `LOG` in the generated configuration")
@@ -107,13 +105,6 @@ func (f *planFlags) read() error {
 	if needed("rate", f.rate) {
 		f.Rate, err = plan.ParseRate(f.rate)
 		note("rate", err)
-	}
-	if f.Subjects, err = strconv.ParseUint(f.subjects, 0, 64); err != nil {
-		n, err := plan.ParseRate(f.subjects) // for its suffixes
-		f.Subjects = uint64(n)
-		if err != nil || strings.Contains(f.subjects, "/") || n >= math.MaxUint64 {
-			note("subjects", fmt.Errorf("%.40q is not a count; write e.g. 1000, 50k or 10M", f.subjects))
-		}
 	}
 	if needed("size", f.size) {
 		f.Size, err = configs.ParseBytes(f.size)
@@ -164,11 +155,10 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 		s.pair("each region", "%s on %d brokers", term.Bytes(uint64(p.Region)), l.Copies)
 	}
 	s.title(term.Strong, "Memory")
-	s.pair("each broker", "%s with up to %s distinct subjects per origin (--subjects)", term.Bytes(uint64(p.Memory)), term.Count(l.Subjects))
-	s.pair("with one subject per message", "%s, at %d bytes per subject", term.Bytes(uint64(p.MemoryUnique)), geo.SubjectMemory)
+	s.pair("each broker", "%s", term.Bytes(uint64(p.Memory)))
 	if p.Idle != nil {
 		s.title(term.Strong, "While no messages are published")
-		s.pair("each broker", "%.0f %% of a core at 2 GHz, and %s plus the index of its messages", 100*p.Idle.Cores, term.Bytes(uint64(p.Idle.Memory)))
+		s.pair("each broker", "%.0f %% of a core at 2 GHz, and %s", 100*p.Idle.Cores, term.Bytes(uint64(p.Idle.Memory)))
 	}
 	s.title(term.Strong, "Rebuilding a region from empty disks")
 	if r := p.Rebuild; l.Regions > 1 {
@@ -264,7 +254,7 @@ func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 		"link": both(p.Link), "out": both(p.Out), "in": both(p.In),
 		"compression": map[string]float64{"steady": rounded(p.Steady, 2), "catch_up": rounded(p.Behind, 2)},
 		"disk_bytes":  p.Disk, "region_disk_bytes": p.Region, "retention_seconds": p.Retention.Seconds(), "credit_bytes": p.Credit,
-		"memory_bytes": rounded(p.Memory, 0), "memory_bytes_with_unique_subjects": rounded(p.MemoryUnique, 0),
+		"memory_bytes": rounded(p.Memory, 0),
 		"rebuild": map[string]float64{
 			"own_log_seconds": rounded(p.Rebuild.OwnSeconds, 0), "all_logs_seconds": rounded(p.Rebuild.AllSeconds, 0), "bandwidth": rounded(p.Rebuild.Bandwidth, 0),
 		},

@@ -36,16 +36,15 @@ func TestPlanReportsAllFlagErrors(t *testing.T) {
 }
 
 func TestPlanShowsMemoryAndRebuild(t *testing.T) {
-	args := []string{"plan", "--rate", "1k/s", "--size", "100B", "--rtt", "80ms", "--outage", "9h", "--subjects", "10000000"}
+	args := []string{"plan", "--rate", "1k/s", "--size", "100B", "--rtt", "80ms", "--outage", "9h"}
 	r := newCLI(nil).run(t.Context(), args...)
-	contains(t, r.out, "up to 10,000,000 distinct subjects", "with one subject per message", "at least 12", "about 36")
+	contains(t, r.out, "Memory", "at least 12", "about 36")
 	r = newCLI(nil).run(t.Context(), append(args, "--json")...)
 	var reported struct {
 		Memory  float64 `json:"memory_bytes"`
-		Unique  float64 `json:"memory_bytes_with_unique_subjects"`
 		Rebuild map[string]float64
 	}
-	if err := json.Unmarshal([]byte(r.out), &reported); err != nil || reported.Unique-reported.Memory != 3*44e6*100 ||
+	if err := json.Unmarshal([]byte(r.out), &reported); err != nil || reported.Memory != 319<<20 ||
 		reported.Rebuild["own_log_seconds"] != 720 || reported.Rebuild["all_logs_seconds"] != 2160 {
 		t.Errorf("%v: %+v", err, r)
 	}

@@ -64,7 +64,7 @@ const ProblemTask ProblemKind = "task"
 // ProblemLoss is a possible loss of acknowledged messages that no operator has accepted.
 const ProblemLoss ProblemKind = "loss"
 
-// ProblemSubjects is a log whose distinct subjects take much memory. It is never critical.
+// ProblemSubjects is a bucket whose keys take much memory. It is never critical.
 const ProblemSubjects ProblemKind = "subjects"
 
 // Problems of logs with the option confirm.

@@ -214,7 +214,7 @@ type Log struct {
 	Entries  uint64     `json:"entries"`
 	Bytes    uint64     `json:"bytes"`
 	LastTime time.Time  `json:"last_time,omitzero"`
-	// Subjects is the number of distinct subjects. Each costs geo.SubjectMemory on every broker that stores the copy.
+	// Subjects is an estimate of the number of distinct subjects.
 	Subjects uint64 `json:"subjects,omitempty"`
 	// IdleSeconds is the time since the holder last stored an entry, by its own clock, or nil if unknown.
 	IdleSeconds *float64 `json:"idle_seconds,omitempty"`

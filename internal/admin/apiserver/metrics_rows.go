@@ -12,7 +12,7 @@ var logMetrics = []metric[api.Log]{
 	storedGauge("geomq_log_sealed_offset", "Last offset that a seal covers.", func(l *api.Log) float64 { return float64(l.SealedTo) }),
 	storedGauge("geomq_log_entries", "Entries of the log stored in the region.", func(l *api.Log) float64 { return float64(l.Entries) }),
 	storedGauge("geomq_log_bytes", "Bytes of the log stored in the region.", func(l *api.Log) float64 { return float64(l.Bytes) }),
-	storedGauge("geomq_log_subjects", "Distinct subjects of the log stored in the region; each takes about 100 bytes of memory.", func(l *api.Log) float64 { return float64(l.Subjects) }),
+	storedGauge("geomq_log_subjects", "Estimated distinct subjects of the log stored in the region.", func(l *api.Log) float64 { return float64(l.Subjects) }),
 	storedGauge("geomq_log_epoch", "Number of the newest epoch.", func(l *api.Log) float64 { return float64(l.Epoch) }),
 	gauge("geomq_log_open", "Whether the log accepts entries (1) or not (0).", func(l *api.Log) float64 { return boolToFloat(l.State == api.LogOpen) }),
 	storedGauge("geomq_log_holes", "Offsets between the first and the last that hold no entry for a recorded reason.", func(l *api.Log) float64 { return float64(l.Holes) }),

@@ -20,6 +20,5 @@
 // failover, and in a log's aliases, retention, view, broadcast, dedupe_window, slave_reads and max_unreplicated, among
 // others. configs/settings.go lists both kinds.
 //
-// A log that has a million distinct subjects in a region, summed over its origins and queues, is reported too, and is
-// not critical.
+// A bucket that has a million keys is reported too, and is not critical.
 package assess

@@ -138,13 +138,13 @@ func TestGuessAdminPort(t *testing.T) {
 	}
 }
 
-func TestManySubjectsInOwnRegionAreANotice(t *testing.T) {
+func TestManyKeysInOwnRegionAreANotice(t *testing.T) {
 	chk := checker{Config: Config{Node: &configs.Config{Region: "us-east", Node: "us-east-1"}}, runs: true}
 	chk.deployment(api.Status{Logs: []api.Log{
-		{Log: "ORDERS", Origin: "us-east", Region: "us-east", State: api.LogOpen, Subjects: 2_000_000},
-		{Log: "ORDERS", Origin: "us-east", Region: "eu-west", State: api.LogOpen, Subjects: 2_000_000},
+		{Log: geo.Bucket("conf").Log(1), Origin: "us-east", Region: "us-east", State: api.LogOpen, Subjects: 2_000_000},
+		{Log: geo.Bucket("conf").Log(1), Origin: "us-east", Region: "eu-west", State: api.LogOpen, Subjects: 2_000_000},
 	}})
-	if f := chk.found; len(f) != 1 || f[0].State != Notice || !strings.Contains(f[0].Text, "2.0 million distinct subjects in us-east") {
+	if f := chk.found; len(f) != 1 || f[0].State != Notice || !strings.Contains(f[0].Text, "2.0 million keys in us-east") {
 		t.Errorf("%+v", f)
 	}
 }

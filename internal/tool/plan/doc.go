@@ -13,9 +13,8 @@
 //
 //   - A link needs rate × (size + 60 bytes) ÷ compression. To catch up, it needs 1 + outage ÷ catch-up time as much.
 //   - A broker's disk holds the messages of all regions within the retention, with 130 bytes more for each, and has
-//     10 % free.
-//   - A broker needs 316 MiB of memory, or 388 MiB in a cluster, 1 MiB per part, 10 KiB per group and part, 3 bytes per
-//     retained message, and 100 bytes per distinct subject of each origin. A subject leaves the index with its last message.
+//     10 % free. That assumes that they do not compress.
+//   - A broker needs 316 MiB of memory, or 388 MiB in a cluster, 1 MiB per part, and 10 KiB per group and part.
 //   - The CPU time and memory of an idle cluster are linear in its parts and cursors (cluster.go).
 //   - A rebuild fetches 75,000 messages per second, or 45 MB/s if that is slower. It takes longer on a slow network,
 //     and if other logs compete with it.

@@ -38,8 +38,6 @@ type Load struct {
 	Compression float64
 	// Price is the egress cost per gigabyte (10^9 bytes).
 	Price float64
-	// Subjects is the number of distinct subjects that each writing region uses within the retention.
-	Subjects uint64
 	// Confirm is logs[].confirm.regions, or zero. RTT is then the round trip to the farthest of that many nearest regions.
 	Confirm int
 }
@@ -55,8 +53,8 @@ type Plan struct {
 	// Disk is the file system size per broker, including the free space reserved by disk.stop_replicas. Region is the
 	// total per region.
 	Disk, Region configs.Bytes
-	// Memory is the memory per broker in bytes. MemoryUnique is the same if every message has its own subject.
-	Memory, MemoryUnique float64
+	// Memory is the memory per broker in bytes.
+	Memory float64
 	// Idle is nil unless the brokers form a cluster.
 	Idle *Idle
 	// Rebuild is zero if there is no other region.
@@ -97,7 +95,7 @@ const (
 	// wireOverhead is the uncompressed size of an entry's subject, id, offset and time on a link. Measured: 480 to 510
 	// bytes for events of 437.
 	wireOverhead = 60
-	// storeOverhead is the overhead in a stream's file: the subject, headers with the id, and 34 bytes of framing.
+	// storeOverhead is what a log counts for a message besides its body: the subject, headers with the id, and 34 bytes.
 	storeOverhead = 130
 	// batchDelay is how long a link in steady state collects entries for a frame.
 	batchDelay = 3 * time.Millisecond
@@ -172,7 +170,7 @@ func New(l Load) (*Plan, error) {
 	p.Region = p.Disk * configs.Bytes(l.Copies)
 
 	retained := l.Rate * p.Retention.Seconds()
-	p.Memory, p.MemoryUnique = brokerMemory(l, retained, float64(l.Subjects)), brokerMemory(l, retained, retained)
+	p.Memory = brokerMemory(l)
 	p.Idle = idle(l)
 	p.Rebuild = rebuild(l, retained, p.Behind)
 

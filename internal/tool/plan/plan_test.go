@@ -151,24 +151,18 @@ func TestPlanIsMonotonicInLoad(t *testing.T) {
 }
 
 func TestPlanEstimatesMemoryAndRebuild(t *testing.T) {
-	const retained = 1000 * 15 * 3600 // per origin
 	l := sampleLoad()
 	base := planned(t, l)
-	l.Subjects = 1_000_000
-	keyed := planned(t, l)
-	l.Subjects, l.Size = 10*retained, 100
+	l.Size = 100
 	small := planned(t, l)
 	l.Regions, l.Writers = 1, 1
 	for what, c := range map[string][2]float64{
-		"memory":                      {base.Memory, 391<<20 + 2*retained*3},
-		"subjects of two origins":     {keyed.Memory - base.Memory, 200e6},
-		"one subject per message":     {base.MemoryUnique - base.Memory, 2 * retained * 100},
-		"more subjects than messages": {small.Memory, base.MemoryUnique},
-		"own log, small messages":     {small.Rebuild.OwnSeconds, 720},
-		"own log, large messages":     {base.Rebuild.OwnSeconds, 1207},
-		"all logs":                    {base.Rebuild.AllSeconds, 2414},
-		"bandwidth":                   {base.Rebuild.Bandwidth, 22_365_000},
-		"single region":               {planned(t, l).Rebuild.AllSeconds, 0},
+		"memory":                  {base.Memory, 391 << 20},
+		"own log, small messages": {small.Rebuild.OwnSeconds, 720},
+		"own log, large messages": {base.Rebuild.OwnSeconds, 1207},
+		"all logs":                {base.Rebuild.AllSeconds, 2414},
+		"bandwidth":               {base.Rebuild.Bandwidth, 22_365_000},
+		"single region":           {planned(t, l).Rebuild.AllSeconds, 0},
 	} {
 		if math.Abs(c[0]-c[1]) > 1 {
 			t.Errorf("%s: %g, not %g", what, c[0], c[1])

@@ -1,15 +1,11 @@
 package plan
 
-import "geomq/geo"
-
 const (
 	// Memory use of an idle node, of each CommitLog, and the additional use while links catch up. See
 	// docs/performance.md.
 	idleMemory, logMemory, busyMemory = 60 << 20, 1 << 20, 256 << 20
 	// raftMemory is the additional use of a busy broker in a cluster.
 	raftMemory = 72 << 20
-	// messageMemory is the memory per stored message. Measured at rest: 57 MiB with 1 million, 85 MiB with 10 million.
-	messageMemory = 3
 	// rebuildRate is the messages per second that an origin with an empty disk fetches. Measured: 13 s of CPU time per
 	// million messages of 250 bytes.
 	rebuildRate = 75_000
@@ -26,8 +22,7 @@ type Rebuild struct {
 	Bandwidth float64
 }
 
-// nodeMemory returns the peak memory in bytes of a node with that many CommitLogs, excluding the memory that grows with
-// their contents.
+// nodeMemory returns the peak memory in bytes of a node with that many CommitLogs.
 func nodeMemory(commitLogs int, clustered bool) int64 {
 	peak := idleMemory + logMemory*int64(commitLogs) + busyMemory
 	if clustered {
@@ -36,10 +31,9 @@ func nodeMemory(commitLogs int, clustered bool) int64 {
 	return peak
 }
 
-// brokerMemory returns a broker's memory in bytes, given the retained messages and the distinct subjects of each origin.
-func brokerMemory(l Load, retained, subjects float64) float64 {
-	perOrigin := retained*messageMemory + min(subjects, retained)*geo.SubjectMemory
-	return float64(nodeMemory(l.parts(), l.Copies > 1)) + float64(l.cursors())*cursorMemory + float64(l.Writers)*perOrigin
+// brokerMemory returns a broker's memory in bytes.
+func brokerMemory(l Load) float64 {
+	return float64(nodeMemory(l.parts(), l.Copies > 1)) + float64(l.cursors())*cursorMemory
 }
 
 // rebuild estimates a rebuild, given the retained messages of each origin and the link's compression ratio.
