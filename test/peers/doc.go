@@ -17,10 +17,9 @@
 //
 //   - rocketmq-async and rocketmq-sync run RocketMQ's Java client against geomq and against RocketMQ's broker, in that
 //     flush mode. The client sends 30,000 messages synchronously, 30,000 asynchronously and 140,000 in batches, and a
-//     new group reads them all. For rocketmq-sync, -dir must be on a real disk.
-//   - rocketmq-replicated does the same with three copies and asynchronous flush.
-//   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback. Kafka stores compressed
-//     batches, so geomq also runs with compress: true.
+//     new group reads them all.
+//   - rocketmq-replicated does the same with three copies. RocketMQ flushes asynchronously.
+//   - kafka replicates 200,000 messages between two regions, over a WAN and on loopback.
 //   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
 //     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements, and all with an ordered consumer.
 //   - nats-replicated does the same with three brokers in that region, and a plain cluster of three.
@@ -35,10 +34,10 @@
 //     replica, and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five
 //     million messages.
-//   - engine compares the build with the tag engine, whose logs are in the storage engine, with geomq and flush: sync. Each is
-//     one region with one queue, and -dir must be on a real disk. A client of the leader pipelines 200,000 messages without
+//   - engine compares this checkout with the binary of -geomq, such as 0.5.0, which gets flush: sync. Each is
+//     one region with one queue. A client of the leader pipelines 200,000 messages without
 //     and with IDs, and publishes 40,000 from 64 goroutines and 2,000 from one. A durable consumer on the part reads them
-//     all. Only the engine compresses its log. -tls adds mutual TLS and a users file to both.
+//     all. -tls adds mutual TLS and a users file to both.
 //   - engine-replicated does the same with three brokers, and also pipelines through a follower. In further rounds it kills
 //     the leader amid 64 publishers, which retry after 100 ms, and reads all acknowledged messages from the other two brokers.
 //   - engine-idle measures three such brokers while they are idle. It takes -logs, -queues and -history, as logs does.
@@ -47,8 +46,8 @@
 //
 // # Method
 //
-//   - No system uses TLS by default. Except in rocketmq-sync and the engine's comparisons, every system acknowledges a
-//     message once it is in the page cache.
+//   - No system uses TLS by default. geomq syncs each message before it acknowledges it, except for a single broker in
+//     rocketmq-async and volume. The peers do not, except in rocketmq-sync and the engine's comparisons. -dir must be on a real disk.
 //   - RocketMQ gets three rounds of warm-up, Kafka two for each of its two topics, and the others one (three in
 //     volume). A different system begins each round.
 //   - A ratio is geomq's median divided by the peer's, before either is rounded. For Kafka, the better of one and four

@@ -49,7 +49,7 @@ type syncedRegion struct {
 	ids atomic.Int64
 }
 
-// compareEngine compares the build with the tag engine with geomq's flush: sync.
+// compareEngine compares this checkout with another geomq binary, whose log gets flush: sync.
 func compareEngine(brokers int) func(context.Context, *session) error {
 	return func(ctx context.Context, s *session) error {
 		engine, err := buildEngineBroker(ctx, s)
@@ -82,7 +82,7 @@ func compareEngine(brokers int) func(context.Context, *session) error {
 func buildEngineBroker(ctx context.Context, s *session) (binary, error) {
 	program := filepath.Join(s.dir, "geomq-engine")
 	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./cmd/geomq"))
-	return binary{"The storage engine", subject, program}, err
+	return binary{"This checkout", subject, program}, err
 }
 
 func startSyncedRegion(ctx context.Context, s *session, b binary, brokers int) (*syncedRegion, error) {

@@ -9,7 +9,7 @@ import (
 	"geomq/internal/tool/lab"
 )
 
-// measureIdleEngine measures three brokers with the build tag engine that each hold all parts.
+// measureIdleEngine measures three brokers of this checkout that each hold all parts.
 func measureIdleEngine(ctx context.Context, s *session) error {
 	engine, err := buildEngineBroker(ctx, s)
 	if err != nil {

@@ -48,7 +48,7 @@ type producer struct {
 
 func compareReplication(ctx context.Context, s *session) error {
 	var all []regionPair
-	for _, b := range append(s.binaries(), binary{"geomq, `compress: true`", compressed, s.geomq}) {
+	for _, b := range s.binaries() {
 		pair, err := startGeomqPair(ctx, s, b)
 		if err != nil {
 			return err
@@ -193,7 +193,6 @@ type geomqPair struct {
 func startGeomqPair(ctx context.Context, s *session, b binary) (_ *geomqPair, err error) {
 	g := &geomqPair{bodies: s.bodies}
 	g.deployment, err = s.deploy(ctx, b, lab.Topology{Regions: []geo.Region{originRegion, replicaRegion}}, func(c *configs.Config) (err error) {
-		c.Logs[0].Compress = b.role == compressed
 		if c.Region == replicaRegion { // it is configured second
 			c.Link.Via = map[geo.Region]string{originRegion: g.wan.address()}
 			return nil

@@ -11,10 +11,9 @@ import (
 type role int
 
 const (
-	subject    role = iota // the geomq binary under test
-	peer                   // another product
-	baseline               // an earlier geomq binary
-	compressed             // the subject with compression at rest, which is in no ratio
+	subject  role = iota // the geomq binary under test
+	peer                 // another product
+	baseline             // an earlier geomq binary
 )
 
 // A row is a measure. Rows appear in the order of their first results.
