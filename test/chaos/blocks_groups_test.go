@@ -38,7 +38,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 	for _, node := range r.Nodes(region) {
 		shutDown(t, r, node) // empties the server's cache
 		r.Restart(t, node)
-		damageFullBlock(t, r, node, 1, "flipped bit", 3_000_001)
+		damageSpan(t, r, node, 1, "flipped bit")
 	}
 	js, received := connect(t, site.Region), map[uint64]bool{}
 	const ackWait = 5 * time.Second // a fetch may end before its large messages arrive

@@ -3,18 +3,15 @@
 package chaos
 
 import (
-	"context"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/internal/testkit"
@@ -26,7 +23,7 @@ func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
 	for _, compressed := range []bool{false, true} {
 		t.Run(fmt.Sprint("compress=", compressed), func(t *testing.T) {
 			t.Parallel()
-			const entries = 500 // six block files
+			const entries = 500
 			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
 				c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
 			}})
@@ -38,21 +35,15 @@ func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
 				if _, err := js.CreateConsumer(t.Context(), stream("us-east"), jetstream.ConsumerConfig{Durable: "kept"}); err != nil {
 					t.Fatal(err)
 				}
-				block := 0
+				span := 0
 				for name := range blockDamages {
-					if !broker.UsesEngine {
-						file := fullBlocks(t, r, region, "us-east")[block]
-						if data, _ := os.ReadFile(file); strings.HasPrefix(string(data), "cmp") != compressed {
-							t.Fatalf("%s is compressed: %t", file, !compressed)
-						}
-					}
-					if block == 1 {
+					if span == 1 {
 						killAfterCheckpoint(t, r, region)
 					} else {
 						shutDown(t, r, region)
 					}
-					damageFullBlock(t, r, region, block, name, 3_000_001)
-					block++
+					damageSpan(t, r, region, span, name)
+					span++
 					path := r.path(t, region, other).Open(0)
 					r.Restart(t, region)
 					verified(t, r)
@@ -88,7 +79,7 @@ func TestSlowBlocksAreRepairedAcrossEpochs(t *testing.T) {
 	r.Restart(t, "us-east")
 	for region, other := range map[string]string{"us-east": "eu-west", "eu-west": "us-east"} {
 		shutDown(t, r, region)
-		damageFullBlock(t, r, region, 1, "lost file", 0)
+		damageSpan(t, r, region, 1, "lost file")
 		r.Restart(t, region)
 		awaitCommandText(t, r, region, restoredText+other, true, "events")
 	}
@@ -107,20 +98,15 @@ func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
 	const entries = 2100
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
 	h := holeHistory()
-	fillWith(t, r, h, 1, entries, largeBody/10) // about 800 in a file
+	fillWith(t, r, h, 1, entries, largeBody/10)
 	holds(t, r, h, "eu-west", entries)
 	awaitCommandText(t, r, "eu-west", "2,048", true, "log", "ls") // sealed
 	for _, region := range r.All() {
 		shutDown(t, r, region.Name)
 	}
-	if broker.UsesEngine {
-		storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 400)
-		storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 700)
-		storetest.Corrupt(t, r.site(t, "eu-west").data, eastLog, 700)
-	} else {
-		damageFullBlock(t, r, "us-east", 0, "truncated file", 4<<20)
-		damageFullBlock(t, r, "eu-west", 0, "truncated file", 6<<20)
-	}
+	storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 400)
+	storetest.Corrupt(t, r.site(t, "us-east").data, eastLog, 700)
+	storetest.Corrupt(t, r.site(t, "eu-west").data, eastLog, 700)
 	r.Restart(t, "us-east")
 	r.Restart(t, "eu-west")
 	command := func(args ...string) (string, int) {
@@ -150,7 +136,7 @@ func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
 	}
 }
 
-// In a cluster without other regions, a former leader loses a block file while a follower is down and falls far behind. Both
+// In a cluster without other regions, a former leader loses some chunks while a follower is down and falls far behind. Both
 // end up with all entries. Then a follower's scrubber finds a flipped bit.
 func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	t.Parallel()
@@ -167,20 +153,16 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	shutDown(t, r, followers[1])
 	fillAt(t, r.site(t, r.Master(t, "us-east")).Region, h, 251, 350, largeBody)
 	shutDown(t, r, leader)
-	damageFullBlock(t, r, leader, 1, "lost file", 0)
+	damageSpan(t, r, leader, 1, "lost file")
 	r.Restart(t, leader)
-	source, flipped := followers[0], "1 entry of "
-	if broker.UsesEngine {
-		source, flipped = "other brokers", "entries of "
-	}
-	awaitLogged(t, r, leader, restoredText+source)
+	awaitLogged(t, r, leader, restoredText+"other brokers")
 	r.Restart(t, followers[1])
 	inSync(t, r, followers[1])
 
 	shutDown(t, r, followers[0])
-	damageFullBlock(t, r, followers[0], 1, "flipped bit", 3_000_001)
+	damageSpan(t, r, followers[0], 1, "flipped bit")
 	r.Restart(t, followers[0])
-	awaitLogged(t, r, followers[0], flipped+stream("us-east"))
+	awaitLogged(t, r, followers[0], "entries of "+stream("us-east"))
 	awaitRepaired(t, r, h, 350, leader)
 	for _, name := range r.Nodes("us-east") {
 		if output := r.Output(t, name); strings.Contains(output, "is being fetched again") || name == followers[1] && strings.Contains(output, restoredText) {
@@ -189,80 +171,9 @@ func TestSlowClusterRepairsBlocksFromItsBrokers(t *testing.T) {
 	}
 }
 
-// A follower loses its oldest block file, and the first entries of its next file are deleted while it is down.
-func TestSlowFollowerRestoresLostFrontAfterDeletion(t *testing.T) {
-	if broker.UsesEngine {
-		t.Skip("only JetStream's store takes lost oldest entries for trimmed ones")
-	}
-	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": 3}})
-	leader := r.Master(t, "us-east")
-	follower := slices.DeleteFunc(r.Nodes("us-east"), func(name string) bool { return name == leader })[0]
-	fillAt(t, r.site(t, leader).Region, holeHistory(), 1, 250, largeBody)
-	inSync(t, r, follower)
-	shutDown(t, r, follower)
-	damageFullBlock(t, r, follower, 0, "lost file", 0)
-	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "71-90", "--yes", "--admin", r.site(t, leader).Admin); code != 0 {
-		t.Fatal(out)
-	}
-	r.Restart(t, follower)
-	awaitLogged(t, r, follower, "70 entries of "+stream("us-east"))
-}
-
 func TestSlowGroupWaitsForCorruptEntry(t *testing.T) {
 	t.Parallel()
 	t.Run("replica", func(t *testing.T) { groupReadsCorruptEntry(t, "eu-west", 1, false) })
 	t.Run("compressed", func(t *testing.T) { groupReadsCorruptEntry(t, "us-east", 1, true) })
 	t.Run("cluster", func(t *testing.T) { groupReadsCorruptEntry(t, "us-east", 3, false) })
-}
-
-// A start after a kill reads only the newest block files, unless the node may be in a crash loop. A start after a
-// power cut reads all.
-func TestSlowKilledNodeStartsFromCheckpoint(t *testing.T) {
-	if broker.UsesEngine {
-		t.Skip("only JetStream's store has checkpoints of its index")
-	}
-	t.Parallel()
-	const entries, size = 900, 900 * largeBody
-	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: func(c *configs.Config) {
-		c.Scrub.Rate, c.Logs[0].DedupeWindow = 0, 100*time.Millisecond
-	}})
-	h, site := holeHistory(), r.site(t, "us-east")
-	fillWith(t, r, h, 1, entries-10, largeBody)
-	shutDown(t, r, "us-east")
-	state := filepath.Join(filepath.Dir(filepath.Dir(fullBlocks(t, r, "us-east", "us-east")[0])), "checkpoint", "state")
-	if err := ignoreNotExist(os.Remove(state)); err != nil {
-		t.Fatal(err)
-	}
-	r.Restart(t, "us-east")
-	awaitCheckpoint := func() {
-		testkit.Await(t, convergeTimeout, func(context.Context) error { _, err := os.Stat(state); return err })
-	}
-	awaitCheckpoint()
-	fillWith(t, r, h, entries-9, entries, largeBody)
-	kill := func(which string, readsAll bool) {
-		t.Helper()
-		r.Kill(t, "us-east")
-		r.Restart(t, "us-east")
-		if read := bytesRead(t, site); readsAll && read < size || !readsAll && read > size/2 {
-			t.Errorf("after %s, %d bytes of %d were read", which, read, size)
-		}
-		awaitCheckpoint()
-	}
-	kill("a kill", false)
-	kill("the second kill", false)
-	shutDown(t, r, "us-east")
-	r.Restart(t, "us-east")
-	kill("a clean shutdown and a kill", false)
-	kill("the second kill", false)
-	kill("the third kill in a row", true)
-	holds(t, r, h, "us-east", entries)
-	r.Kill(t, "us-east")
-	if err := reboot(site.data); err != nil {
-		t.Fatal(err)
-	}
-	r.Restart(t, "us-east")
-	if read := bytesRead(t, site); read < size {
-		t.Errorf("after a power cut, only %d bytes of %d were read", read, size)
-	}
 }

@@ -7,11 +7,9 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"testing"
 
-	"geomq/broker"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
@@ -20,7 +18,7 @@ import (
 
 const restoredText = " restored from "
 
-// largeBody fills a replica's block file, which is larger than those of smallBlocks, with about eighty entries.
+// largeBody fills a chunk with three entries.
 const largeBody = 100 << 10
 
 // awaitRepaired waits until the regions hold all n entries, and checks them.
@@ -65,18 +63,18 @@ var blockDamages = map[string]func(t testing.TB, path string, choice int){
 		}
 	},
 	"truncated file": func(t testing.TB, path string, choice int) {
-		editBlock(t, path, func(data []byte) []byte { return data[:choice%len(data)] })
+		editFile(t, path, func(data []byte) []byte { return data[:choice%len(data)] })
 	},
 	"flipped bit": func(t testing.TB, path string, choice int) {
-		editBlock(t, path, func(data []byte) []byte {
+		editFile(t, path, func(data []byte) []byte {
 			data[choice/8%len(data)] ^= 1 << (choice % 8)
 			return data
 		})
 	},
 }
 
-// editBlock changes a file's content, but not its modification time.
-func editBlock(t testing.TB, path string, edit func([]byte) []byte) {
+// editFile changes a file's content, but not its modification time.
+func editFile(t testing.TB, path string, edit func([]byte) []byte) {
 	t.Helper()
 	info, statErr := os.Stat(path)
 	data, err := os.ReadFile(path)
@@ -88,34 +86,15 @@ func editBlock(t testing.TB, path string, edit func([]byte) []byte) {
 	}
 }
 
-// fullBlocks returns a node's block files of an origin's log in ascending order, except the newest.
-func fullBlocks(t testing.TB, r *Regions, node, origin string) []string {
-	t.Helper()
-	files, err := filepath.Glob(filepath.Join(r.site(t, node).data, "jetstream", "APP", "streams", stream(origin), "msgs", "*.blk"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	number := func(path string) int {
-		n, _ := strconv.Atoi(strings.TrimSuffix(filepath.Base(path), ".blk"))
-		return n
-	}
-	slices.SortFunc(files, func(a, b string) int { return number(a) - number(b) })
-	return files[:max(len(files)-1, 0)]
-}
+// spanEntries is the number of offsets in each of the consecutive spans that damageSpan damages.
+const spanEntries = 80
 
-// blockEntries is about the number of entries in a block file.
-const blockEntries = 80
-
-// damageFullBlock damages a full block file of us-east's log at a node. With the storage engine, it corrupts the chunks that begin in the
-// offsets which that file would lose.
-func damageFullBlock(t testing.TB, r *Regions, node string, block int, how string, choice int) {
+// damageSpan corrupts chunks of us-east's log at a node. Of those that begin in a span of offsets, it corrupts all for "lost file", the
+// second half for "truncated file", and one for "flipped bit".
+func damageSpan(t testing.TB, r *Regions, node string, span int, how string) {
 	t.Helper()
-	if !broker.UsesEngine {
-		blockDamages[how](t, fullBlocks(t, r, node, "us-east")[block], choice)
-		return
-	}
 	data := r.site(t, node).data
-	offsets := geo.Range{First: geo.Offset(block*blockEntries + 1), Last: geo.Offset((block + 1) * blockEntries)}
+	offsets := geo.Range{First: geo.Offset(span*spanEntries + 1), Last: geo.Offset((span + 1) * spanEntries)}
 	chunks := slices.DeleteFunc(storetest.Chunks(data, eastLog), func(c storetest.Chunk) bool { return !offsets.Contains(c.Offsets.First) })
 	if len(chunks) == 0 {
 		t.Fatalf("no chunk of %s begins at offsets %s", node, offsets)
@@ -136,10 +115,8 @@ var eastLog = geo.CommitLog{Log: Log, Queue: geo.SoleQueue, Origin: "us-east"}
 // killAfterCheckpoint kills a node whose WAL cannot restore the entries of its segments.
 func killAfterCheckpoint(t testing.TB, r *Regions, node string) {
 	t.Helper()
-	if broker.UsesEngine {
-		shutDown(t, r, node)
-		r.Restart(t, node)
-	}
+	shutDown(t, r, node)
+	r.Restart(t, node)
 	r.Kill(t, node)
 }
 
@@ -150,12 +127,12 @@ func shutDown(t testing.TB, r *Regions, node string) {
 	r.Kill(t, node) // records that the exit is expected
 }
 
-// An origin that was stopped cleanly loses its oldest block file, while its replica is down. It reports the hole without a
+// An origin that was stopped cleanly loses its oldest entries, while its replica is down. It reports the hole without a
 // scrubber. The replica does not take the loss for retention, and returns the entries, except a deleted one.
-func TestLostOldestBlockIsRestored(t *testing.T) {
+func TestLostOldestEntriesAreRestored(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
-		smallBlocks(c)
+		limitSize(c)
 		c.Scrub.Rate = 0
 	}})
 	h := holeHistory()
@@ -166,10 +143,10 @@ func TestLostOldestBlockIsRestored(t *testing.T) {
 		t.Fatal(out)
 	}
 	shutDown(t, r, "us-east")
-	damageFullBlock(t, r, "us-east", 0, "lost file", 0)
+	damageSpan(t, r, "us-east", 0, "lost file")
 	r.Restart(t, "us-east")
 	awaitCommandText(t, r, "us-east", "is missing entries for no recorded reason", true, "status")
-	shutDown(t, r, "us-east") // the index now begins after the hole
+	shutDown(t, r, "us-east")
 	r.Restart(t, "us-east")
 	r.Restart(t, "eu-west")
 	awaitCommandText(t, r, "us-east", restoredText+"eu-west", true, "events")
@@ -187,16 +164,16 @@ func TestLostOldestBlockIsRestored(t *testing.T) {
 // as trimmed.
 func TestPurgeOfLogWithHoleIsIncomplete(t *testing.T) {
 	t.Parallel()
-	for block, name := range []string{"oldest file", "second file"} {
+	for span, name := range []string{"oldest entries", "later entries"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
+			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: limitSize})
 			h := holeHistory()
 			fill(t, r, h, 1, 240)
 			holds(t, r, h, "eu-west", 240)
 			r.Kill(t, "eu-west")
 			shutDown(t, r, "us-east")
-			damageFullBlock(t, r, "us-east", block, "lost file", 0)
+			damageSpan(t, r, "us-east", span, "lost file")
 			r.Restart(t, "us-east")
 			purge := []string{"log", "purge", stream("us-east"), "--subject", "orders.>", "--yes", "--admin", r.admin("us-east")}
 			if out, code := testkit.Run(t, purge...); code != 1 || !strings.Contains(out, "may match too") || countEntries(t, r, "us-east") > 0 {
@@ -211,33 +188,13 @@ func TestPurgeOfLogWithHoleIsIncomplete(t *testing.T) {
 	}
 }
 
-// Retention removes files without updating the index. If a deletion then takes the log below its limit, they must not look lost.
-func TestDeletionFromFullLogCausesNoDamageReport(t *testing.T) {
-	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: smallBlocks})
-	h := holeHistory()
-	fill(t, r, h, 1, 240)
-	shutDown(t, r, "us-east") // writes the index
-	r.Restart(t, "us-east")
-	fill(t, r, h, 241, 600)
-	if out, code := testkit.Run(t, "log", "delete", stream("us-east"), "400-590", "--yes", "--admin", r.admin("us-east")); code != 0 {
-		t.Fatal(out)
-	}
-	r.Kill(t, "us-east")
-	r.Restart(t, "us-east")
-	// A purge by subject fails if the log has a hole.
-	if out, code := testkit.Run(t, "log", "purge", stream("us-east"), "--subject", "orders.none", "--yes", "--admin", r.admin("us-east")); code != 0 {
-		t.Error(out)
-	}
-}
-
 // A backup of a log with a hole fails, also if it reuses an earlier one, and does not replace that.
 func TestBackupOfLogWithHoleFails(t *testing.T) {
 	t.Parallel()
-	for block, name := range []string{"oldest file", "second file"} {
+	for span, name := range []string{"oldest entries", "later entries"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: smallBlocks})
+			r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: limitSize})
 			fill(t, r, holeHistory(), 1, 240)
 			dir := t.TempDir()
 			backUp := []string{"backup", dir, "--keep", "1", "--admin", r.admin("us-east")}
@@ -245,11 +202,9 @@ func TestBackupOfLogWithHoleFails(t *testing.T) {
 				t.Fatal(out)
 			}
 			shutDown(t, r, "us-east")
-			damageFullBlock(t, r, "us-east", block, "lost file", 0)
+			damageSpan(t, r, "us-east", span, "lost file")
 			r.Restart(t, "us-east")
-			if broker.UsesEngine { // a backup does not read the entries that it reuses
-				awaitCommandText(t, r, "us-east", "is missing entries", true, "status")
-			}
+			awaitCommandText(t, r, "us-east", "is missing entries", true, "status") // a backup does not read the entries that it reuses
 			const report = "were missing when the backup was made"
 			for _, command := range [][]string{backUp, {"restore", dir, filepath.Join(t.TempDir(), "copy")}} {
 				if out, code := testkit.Run(t, command...); code != 1 || !strings.Contains(out, report) {

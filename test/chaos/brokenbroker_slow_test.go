@@ -6,12 +6,10 @@ import (
 	"context"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"geomq/broker"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/internal/testkit"
@@ -81,14 +79,11 @@ func makeLeader(t *testing.T, r *Regions, load *Workload, broker string) {
 	progress(t, load)
 }
 
-// damage changes a byte in the middle of the log's first block file on a killed
+// damage changes a byte in the middle of the log's first segment on a killed
 // broker.
 func damage(t *testing.T, s *site) {
 	t.Helper()
-	path := filepath.Join(s.data, "jetstream", "APP", "streams", stream("us-east"), "msgs", "1.blk")
-	if broker.UsesEngine {
-		path = storetest.Find(t, s.data, eastLog, 1)[0].Path
-	}
+	path := storetest.Find(t, s.data, eastLog, 1)[0].Path
 	file, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

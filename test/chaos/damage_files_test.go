@@ -30,7 +30,7 @@ var fileDamages = map[string]func(t testing.TB, path string, choice int){
 	"truncate": blockDamages["truncated file"],
 	"remove":   blockDamages["lost file"],
 	"zero": func(t testing.TB, path string, choice int) {
-		editBlock(t, path, func(data []byte) []byte {
+		editFile(t, path, func(data []byte) []byte {
 			start := choice % len(data) / sectorSize * sectorSize
 			clear(data[start:min(start+sectorSize, len(data))])
 			return data

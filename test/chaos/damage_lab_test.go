@@ -12,7 +12,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/internal/testkit"
 )
@@ -26,7 +25,7 @@ const (
 	// With a gossip key, a data directory has a storage secret.
 	damageKey = "ZGFtYWdlLWxhYi1nb3NzaXAta2V5LTMyLWJ5dGVzISE="
 
-	// The log of us-east gets two seals. In a large run it also gets three block files, and retention removes the first.
+	// The log of us-east gets two seals. In a large run it also fills a segment.
 	damageBatch     = 460
 	damageBatches   = 5
 	damageRetention = 1290
@@ -100,8 +99,8 @@ func (l *damageLab) configure(c *configs.Config) {
 	if l.plan.uses("retention") {
 		c.Logs[0].Retention.MaxEntries = damageRetention
 	}
-	if l.plan.uses("sync") {
-		c.Logs[0].Flush = configs.FlushSync
+	if l.plan.uses("async") {
+		flushAsync(c)
 	}
 }
 
@@ -135,9 +134,6 @@ func (l *damageLab) fill() {
 	long, short := l.logs[0], l.logs[1]
 	size := 100
 	if l.plan.large {
-		size = 8 << 10
-	}
-	if l.plan.large && broker.UsesEngine {
 		size = 40 << 10 // only a full segment has an index and a summary
 	}
 	for batch := range damageBatches {
@@ -155,9 +151,7 @@ func (l *damageLab) fill() {
 		l.purge(short)
 	}
 	l.await("both regions have the seals", l.checkSeals)
-	if broker.UsesEngine {
-		l.checkpoint()
-	}
+	l.checkpoint()
 	l.await("the copies are equal before the damage", l.checkCopies)
 }
 

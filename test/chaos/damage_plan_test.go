@@ -26,9 +26,9 @@ type damagePlan struct {
 	state string
 	// how is a key of fileDamages.
 	how string
-	// with lists the features in use: retention, purge, compress, backup and sync.
+	// with lists the features in use: retention, purge, compress, backup and async.
 	with []string
-	// large gives the log of us-east several block files. That is expensive, so such a run damages a file of a log.
+	// large gives the log of us-east a full segment. That is expensive, so such a run damages a file of a log.
 	large bool
 	// only and except restrict the kinds of files. Nil means no restriction.
 	only, except *regexp.Regexp
@@ -62,7 +62,7 @@ func planDamage(t testing.TB, seed uint64) damagePlan {
 	}
 	p.leader = rng.IntN(2) == 0
 	p.killAgain = rng.IntN(2) == 0
-	for _, feature := range []string{"retention", "purge", "compress", "backup", "sync"} {
+	for _, feature := range []string{"retention", "purge", "compress", "backup", "async"} {
 		if rng.IntN(2) == 0 {
 			p.with = append(p.with, feature)
 		}

@@ -3,24 +3,31 @@
 package chaos
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"strings"
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"geomq/configs"
 	"geomq/internal/testkit"
 )
 
-// TestSlowNewBlockFilesSurviveAPowerCut fills several block files of a log with flush: sync, and cuts the power on a
-// file system that keeps only synced directory entries. The second round writes to streams that were recovered.
+// TestSlowNewBlockFilesSurviveAPowerCut fills several block files of a client's stream with default settings, and cuts the power on a
+// file system that keeps only synced directory entries. The second round writes to a stream that was recovered.
 func TestSlowNewBlockFilesSurviveAPowerCut(t *testing.T) {
-	for mode, brokers := range map[configs.Mode]int{configs.ModeSingle: 1, configs.ModeSync: 3} {
-		t.Run(string(mode), func(t *testing.T) {
+	for _, brokers := range []int{1, 3} {
+		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 			r := StartRegions(t, Options{
 				Regions: []string{"us-east"}, Brokers: map[string]int{"us-east": brokers}, PowerCuts: true, StrictDirectories: true,
-				Configure: func(c *configs.Config) { c.Logs[0].Mode, c.Logs[0].Flush = mode, configs.FlushSync },
+			})
+			creator := connect(t, r.sites[0].Region)
+			testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+				_, err := creator.CreateStream(ctx, jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own"}, Replicas: brokers})
+				return err
 			})
 			acked := map[uint64]string{}
 			for range 2 {
@@ -30,11 +37,13 @@ func TestSlowNewBlockFilesSurviveAPowerCut(t *testing.T) {
 					for body.Len() < 250_000 { // Raft would compress a repetitive body
 						fmt.Fprintf(&body, "%x", rng.Uint64())
 					}
-					ack, err := js.Publish(t.Context(), "orders.created.1", []byte(body.String()))
-					if err != nil {
-						t.Fatal(err)
-					}
-					acked[ack.Sequence] = "orders.created.1 " + body.String()
+					testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+						ack, err := js.Publish(ctx, "own", []byte(body.String()))
+						if err == nil {
+							acked[ack.Sequence] = "own " + body.String()
+						}
+						return err
+					})
 				}
 				nodes := r.Nodes("us-east")
 				r.PowerCut(t, rng, nodes...)
@@ -44,7 +53,7 @@ func TestSlowNewBlockFilesSurviveAPowerCut(t *testing.T) {
 				for _, name := range nodes {
 					r.site(t, name).awaitReady(t)
 				}
-				checkLoss(t, configs.FlushSync, missing(t, r.sites[0].Region, writtenKeys{streams: map[string]map[uint64]string{stream("us-east"): acked}}))
+				checkLoss(t, configs.FlushSync, missing(t, r.sites[0].Region, writtenKeys{streams: map[string]map[uint64]string{"OWN": acked}}))
 			}
 		})
 	}

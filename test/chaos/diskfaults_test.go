@@ -1,14 +1,21 @@
 package chaos
 
 import (
-	"maps"
-	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/broker/store/storetest"
+	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/testkit/must"
 )
+
+// allowUnsyncedLoss tells the checker that a region has lost power. That excuses a lost message only with flush: async.
+func (l *faultLab) allowUnsyncedLoss(region string, since time.Time) {
+	c := must.Get(configs.Load(l.regions.site(l.t, region).config))(l.t)
+	if c.Logs[0].Flush == configs.FlushAsync {
+		l.load.RecordDiskLoss(region, since)
+	}
+}
 
 // powerCut cuts the power of one region.
 func powerCut(l *faultLab) fault {
@@ -17,7 +24,7 @@ func powerCut(l *faultLab) fault {
 	return fault{name: "power cut", target: region,
 		begin: func() { since = l.regions.PowerCut(l.t, l.rng, region) },
 		end: func() {
-			l.load.RecordDiskLoss(region, since)
+			l.allowUnsyncedLoss(region, since)
 			l.regions.Restart(l.t, region)
 		}}
 }
@@ -33,7 +40,7 @@ func powerCutEverywhere(l *faultLab) fault {
 		begin: func() { since = l.regions.PowerCut(l.t, l.rng, names...) },
 		end: func() {
 			for _, name := range names {
-				l.load.RecordDiskLoss(name, since)
+				l.allowUnsyncedLoss(name, since)
 				l.regions.Launch(l.t, name)
 			}
 			for _, name := range names {
@@ -71,34 +78,24 @@ func wipe(l *faultLab) fault {
 		}}
 }
 
-// damageBlock removes a full block file of any log in a killed region, truncates it, or flips one of its bits. Until there is
-// such a file, it only kills the region.
-func damageBlock(l *faultLab) fault {
-	region, origin := l.anyRegion(), l.anyRegion()
-	names := slices.Sorted(maps.Keys(blockDamages))
-	name, choice := names[l.rng.IntN(len(names))], l.rng.Int()
-	files := fullBlocks(l.t, l.regions, region, origin)
-	damage := func() { blockDamages[name](l.t, files[choice%len(files)], choice) }
-	if broker.UsesEngine {
-		data, id := l.regions.site(l.t, region).data, geo.CommitLog{Log: Log, Queue: geo.SoleQueue, Origin: geo.Region(origin)}
-		chunks := storetest.Chunks(data, id)
-		if len(chunks) < 2 {
-			return kill(l)
-		}
-		offset := chunks[choice%(len(chunks)-1)].Offsets.Last
-		name = "corrupt chunk"
-		damage = func() { storetest.Corrupt(l.t, data, id, offset) }
-	} else if len(files) == 0 {
+// corruptChunk corrupts a chunk of any log in a killed region, but not the newest. Until there is such a chunk, it only kills a node.
+func corruptChunk(l *faultLab) fault {
+	region, origin, choice := l.anyRegion(), l.anyRegion(), l.rng.Int()
+	data := l.regions.site(l.t, region).data
+	id := geo.CommitLog{Log: Log, Queue: geo.SoleQueue, Origin: geo.Region(origin)}
+	chunks := storetest.Chunks(data, id)
+	if len(chunks) < 2 {
 		return kill(l)
 	}
-	return fault{name: name, target: region, alone: true,
+	offset := chunks[choice%(len(chunks)-1)].Offsets.Last
+	return fault{name: "corrupt chunk", target: region, alone: true,
 		begin: func() {
-			l.recover() // other regions have the file's entries
+			l.recover() // other regions have the chunk's entries
 			l.regions.Kill(l.t, region)
-			damage()
+			storetest.Corrupt(l.t, data, id, offset)
 		},
 		end: func() {
 			l.regions.Restart(l.t, region)
-			l.recordError(l.verified()) // which also finds a flipped bit
+			l.recordError(l.verified()) // which finds the damage
 		}}
 }

@@ -41,14 +41,14 @@
 //   - "stop and continue" freezes a process for up to 8 s.
 //   - "bad weather" combines those three on paths with high latency and low bandwidth.
 //   - "power cuts and disk images" cuts the power of one or all machines, wipes a disk, or reverts it to an older
-//     image.
+//     image. A power cut may lose no acknowledged message.
+//   - "unsynced logs lose power" has only the power cuts, with flush: async.
 //   - "everything at once" combines the faults of "bad weather" and "power cuts and disk images".
 //   - "lost regions and orders" kills, freezes or partitions regions for up to 10 s, and runs region drain, rebuild,
 //     remove and add, failover and failback. A group consumes the virtual stream meanwhile. It must process every
 //     message, and repeat none that it acknowledged while all regions were healthy.
 //   - "regions of several brokers" kills or freezes brokers, with the modes sync and async.
-//   - "damaged block files" and "damaged compressed files" kill a region, and then remove or truncate a full block file
-//     of one of its logs, or flip a bit in it.
+//   - "corrupt chunks" kills a region, and then changes a byte in a segment of one of its logs.
 //
 // # The rate mix
 //
@@ -110,14 +110,14 @@
 // variable is set:
 //
 //   - GEOMQ_DAMAGE_KIND and GEOMQ_DAMAGE_EXCEPT are regular expressions for the kinds of files to include and exclude,
-//     such as log@origin/msgs/newest.blk or ^raft/. If no kind matches, the run is skipped and lists the kinds.
+//     such as log@origin/entries/segment.log or ^store/. If no kind matches, the run is skipped and lists the kinds.
 //   - GEOMQ_DAMAGE_HOW is flip (a bit), zero (a sector), truncate or remove.
 //   - GEOMQ_DAMAGE_STATE is running, stopped or killed.
 //   - GEOMQ_DAMAGE_REGION is us-east, the origin of the longer log, or eu-west.
 //   - GEOMQ_DAMAGE_BROKERS is 1 (13 of 16 seeds), 2 (master and slave) or 3.
-//   - GEOMQ_DAMAGE_SIZE is small, or large in a third of the seeds. The longer log then has three block files, and a
+//   - GEOMQ_DAMAGE_SIZE is small, or large in a third of the seeds. The longer log then has a full segment, and a
 //     file of a log is damaged.
-//   - GEOMQ_DAMAGE_WITH is a comma-separated list of retention, purge, compress, backup and sync (flush: sync).
+//   - GEOMQ_DAMAGE_WITH is a comma-separated list of retention, purge, compress, backup and async (flush: async).
 //
 // After the damage, and again after a restart of that node, the lab checks within 30 s each that:
 //
@@ -132,7 +132,7 @@
 //
 // # The volume mix
 //
-// The mix "volumes" (volume_*_test.go) is a basic mix with compression, in which each node of us-east has a real file system on
+// The mix "volumes" (volume_*_test.go) is a basic mix in which each node of us-east has a real file system on
 // a thinly provisioned loop device. It needs root. The seed selects one, two or three brokers, the flush mode, and ext4 or XFS.
 // These faults occur one at a time:
 //
@@ -142,7 +142,7 @@
 //   - All brokers are killed.
 //   - A client sends a conditional publish that is refused, and a line that resembles a write error. A node is then frozen.
 //
-// With flush sync, or if only one broker of three is affected, no acknowledged message may be lost.
+// With flush sync, or in a cluster, no acknowledged message may be lost.
 //
 // # The rpo mix
 //
@@ -220,7 +220,7 @@
 //
 // [Regions.PowerCut] reverts each file and directory to a state that the disk could have held, up to 10 s earlier, and keeps only
 // what the process has synced. It needs Linux 5.5, and its comment lists what the model omits.
-// TestSlowNewBlockFilesSurviveAPowerCut also removes each new block file whose directory was not synced, as POSIX allows.
+// TestSlowNewBlockFilesSurviveAPowerCut also removes each new block file of a client's stream whose directory was not synced, as POSIX allows.
 //
 // Functions that take a testing.TB must be called from the test's goroutine. History is safe for concurrent use.
 package chaos

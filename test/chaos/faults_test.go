@@ -22,7 +22,7 @@ type mix struct {
 	// features adds the feature workload, and draws faults and operations for it instead of from draw.
 	features  bool
 	configure func(*configs.Config)
-	// padding is added to each message, so that block files fill quickly.
+	// padding is added to each message, so that chunks fill quickly.
 	padding int
 	// brokers is Options.Brokers. Faults target one broker instead of a region.
 	brokers map[string]int
@@ -59,6 +59,8 @@ var mixes = []mix{
 		draw: []func(*faultLab) fault{throttle, lag, kill, killTwice, stop, cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen)}},
 	{name: "power cuts and disk images", maxFaults: 2, minDuration: 100 * time.Millisecond, maxDuration: 3 * time.Second, network: healthyNetwork, disks: true,
 		draw: []func(*faultLab) fault{powerCut, powerCut, powerCut, powerCutEverywhere, oldImage, wipe}},
+	{name: "unsynced logs lose power", maxFaults: 2, minDuration: 100 * time.Millisecond, maxDuration: 3 * time.Second, network: healthyNetwork, disks: true,
+		configure: flushAsync, draw: []func(*faultLab) fault{powerCut, powerCut, powerCutEverywhere}},
 	{name: "lost regions and orders", maxFaults: 3, minDuration: time.Second, maxDuration: 10 * time.Second, network: healthyNetwork, group: true, configure: fastFailback,
 		draw: []func(*faultLab) fault{
 			loss("kill", (*Regions).Kill, (*Regions).Launch), loss("stop", (*Regions).Stop, (*Regions).Continue), loss("isolate", (*Regions).isolate, (*Regions).rejoin),
@@ -68,10 +70,8 @@ var mixes = []mix{
 		}},
 	{name: "regions of several brokers", maxFaults: 2, minDuration: 100 * time.Millisecond, maxDuration: 8 * time.Second, network: healthyNetwork,
 		brokers: map[string]int{"us-east": 3, "eu-west": 2}, configure: enableSlaveReads, draw: []func(*faultLab) fault{kill, kill, killTwice, stop}},
-	{name: "damaged block files", maxFaults: 1, minDuration: 100 * time.Millisecond, maxDuration: time.Second, network: healthyNetwork, padding: 4 << 10,
-		draw: []func(*faultLab) fault{damageBlock}},
-	{name: "damaged compressed files", maxFaults: 1, minDuration: 100 * time.Millisecond, maxDuration: time.Second, network: healthyNetwork, padding: 4 << 10,
-		configure: compress, draw: []func(*faultLab) fault{damageBlock}},
+	{name: "corrupt chunks", maxFaults: 1, minDuration: 100 * time.Millisecond, maxDuration: time.Second, network: healthyNetwork, padding: 4 << 10,
+		draw: []func(*faultLab) fault{corruptChunk}},
 	{name: "everything at once", maxFaults: 3, minDuration: 100 * time.Millisecond, maxDuration: 4 * time.Second, network: degradedNetwork, disks: true,
 		draw: []func(*faultLab) fault{kill, killTwice, stop, throttle, lag, cut(CutReset), cut(CutBlackHole), cut(CutOneWay), cut(CutHalfOpen), powerCut, powerCut, powerCutEverywhere, oldImage, wipe}},
 }

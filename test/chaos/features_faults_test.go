@@ -29,7 +29,7 @@ func (l *faultLab) outages() []func(*faultLab) fault {
 		})
 	}
 	if len(l.regions.sites) == len(l.names()) {
-		return append(draw, isolateRegion, isolateRegion, onRegion(killTwice), losing(powerCut, false), losing(oldImage, true))
+		return append(draw, isolateRegion, isolateRegion, onRegion(killTwice), onRegion(powerCut), losing(oldImage))
 	}
 	return append(draw, killBroker, killBroker, freezeBroker, freezeBroker, loseQuorum, loseQuorum)
 }
@@ -103,11 +103,11 @@ func onRegion(draw func(*faultLab) fault) func(*faultLab) fault {
 }
 
 // losing adapts a fault that damages the disk of a region. It runs alone, so that the other regions have current copies.
-func losing(draw func(*faultLab) fault, disk bool) func(*faultLab) fault {
+func losing(draw func(*faultLab) fault) func(*faultLab) fault {
 	return func(l *faultLab) fault {
 		f := onRegion(draw)(l)
 		f.alone = true
-		return l.withLoss(f, disk)
+		return l.withLoss(f, true)
 	}
 }
 

@@ -25,7 +25,7 @@ type inode struct {
 	// syncedNames are the names that a directory had at its last sync.
 	syncedNames map[string]*inode
 
-	appendOnly  bool      // a block file, of which only sizes are recorded
+	appendOnly  bool      // only the sizes of the file are recorded
 	replacement bool      // the file's first name had belonged to another file
 	named       bool      // a sync of a directory has stored a name of the file, so a later rename cannot lose it
 	synchronous bool      // the file was opened with O_SYNC

@@ -19,7 +19,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/server/datadir"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
@@ -277,14 +276,8 @@ func bytesRead(t testing.TB, s *site) (read uint64) {
 func (l *largeLog) repairBlock() string {
 	want := l.awaitCopies()
 	l.stop()
-	dir := filepath.Join(datadir.Stream(l.site(largeOrigin).data, stream(largeOrigin)), "msgs")
-	files, err := filepath.Glob(filepath.Join(dir, "*.blk"))
-	must.NoError(l, err)
-	lost := filepath.Join(dir, fmt.Sprintf("%d.blk", len(files)/2))
-	if broker.UsesEngine {
-		chunks := storetest.Chunks(l.site(largeOrigin).data, must.Get(geo.ParseCommitLog(stream(largeOrigin)))(l))
-		lost = chunks[len(chunks)/2].Path
-	}
+	chunks := storetest.Chunks(l.site(largeOrigin).data, must.Get(geo.ParseCommitLog(stream(largeOrigin)))(l))
+	lost := chunks[len(chunks)/2].Path
 	info, err := os.Stat(lost)
 	must.NoError(l, errors.Join(err, os.Remove(lost)))
 	path := l.regions.path(l, largeOrigin, largeReplica).Open(0)

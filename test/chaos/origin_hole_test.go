@@ -4,8 +4,6 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -13,32 +11,21 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
 
-// A power cut may truncate an older block file while a newer one survives, which leaves a hole in the log. The size
-// limit in smallBlocks makes JetStream use its smallest blocks, each holding about ninety entries of holeBody bytes.
-// The storage engine has as many of them in a chunk.
-const holeKey = "hole-%d"
+const (
+	// holeKey is the format of the IDs that fill publishes.
+	holeKey = "hole-%d"
+	// holeBody fills a chunk with about ninety entries.
+	holeBody = 2850
+)
 
-var holeBody, holeRetention = func() (int, configs.Bytes) {
-	if broker.UsesEngine {
-		return 2850, 1_150_000
-	}
-	return 250, 127_000
-}()
-
-func smallBlocks(c *configs.Config) { c.Logs[0].Retention.MaxBytes = holeRetention }
-
-// wholeLogs is like smallBlocks, and makes nodes rebuild a log instead of repairing its blocks.
-func wholeLogs(c *configs.Config) {
-	smallBlocks(c)
-	c.Broker.RebuildWholeLogs = true
-}
+// limitSize makes the log retain about 400 entries of holeBody bytes. Damage must not be mistaken for its effect.
+func limitSize(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 1_150_000 }
 
 // fill publishes the entries from first to last at us-east.
 func fill(t *testing.T, r *Regions, h *History, first, last int) {
@@ -72,40 +59,16 @@ func fillAt(t *testing.T, node Region, h *History, first, last, size int) {
 	}
 }
 
-// punchHole simulates a power cut in us-east that loses only the end of the log's first block file and its index.
+// punchHole simulates a power cut in us-east after which only the log's first chunk is corrupt.
 func punchHole(t *testing.T, r *Regions, h *History) {
 	t.Helper()
 	killAfterCheckpoint(t, r, "us-east")
 	data := r.site(t, "us-east").data
-	if broker.UsesEngine {
-		storetest.Corrupt(t, data, eastLog, 1)
-	} else {
-		truncateOldestBlock(t, data)
-	}
+	storetest.Corrupt(t, data, eastLog, 1)
 	if err := reboot(data); err != nil {
 		t.Fatal(err)
 	}
 	h.RecordDiskLoss("us-east", time.Time{})
-}
-
-func truncateOldestBlock(t *testing.T, data string) {
-	t.Helper()
-	msgs := filepath.Join(data, "jetstream", "APP", "streams", stream("us-east"), "msgs")
-	blocks, err := filepath.Glob(filepath.Join(msgs, "*.blk"))
-	if err != nil || len(blocks) < 3 {
-		t.Fatalf("the log has the blocks %v: %v", blocks, err)
-	}
-	oldest := filepath.Join(msgs, "1.blk")
-	info, err := os.Stat(oldest)
-	if err == nil {
-		err = os.Truncate(oldest, info.Size()/2)
-	}
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := ignoreNotExist(os.Remove(filepath.Join(msgs, "index.db"))); err != nil {
-		t.Fatal(err)
-	}
 }
 
 // awaitEqual waits until every region holds the same n entries, and checks them.
@@ -155,7 +118,7 @@ func holeHistory() *History {
 // The replicas are complete, so the origin fetches the missing entries and continues in a new epoch without loss.
 func TestOriginWithHoleIsRepairedFromReplicas(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Configure: smallBlocks})
+	r := StartRegions(t, Options{Configure: limitSize})
 	h := holeHistory()
 	fill(t, r, h, 1, 240)
 	for _, region := range r.All() {
@@ -169,10 +132,10 @@ func TestOriginWithHoleIsRepairedFromReplicas(t *testing.T) {
 	}
 }
 
-// The replica can fill the hole but is missing the origin's tail, which is appended again after the rebuild.
-func TestRebuiltOriginKeepsUnreplicatedTail(t *testing.T) {
+// The replica can fill the hole but is missing the origin's tail, which the repair keeps.
+func TestRepairedOriginKeepsUnreplicatedTail(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: wholeLogs})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: limitSize})
 	h := holeHistory()
 	fill(t, r, h, 1, 150)
 	holds(t, r, h, "eu-west", 150)
@@ -191,7 +154,7 @@ func TestRebuiltOriginKeepsUnreplicatedTail(t *testing.T) {
 // No region can fill the hole. The loss is recorded and reported, and replication continues.
 func TestUnrecoverableHoleIsReported(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: limitSize})
 	h := holeHistory()
 	fill(t, r, h, 1, 10)
 	holds(t, r, h, "eu-west", 10)
@@ -230,56 +193,11 @@ func TestUnrecoverableHoleIsReported(t *testing.T) {
 	}
 }
 
-// The origin is killed twice during its rebuild, with the same final result.
-func TestOriginKilledDuringRebuild(t *testing.T) {
-	if broker.UsesEngine {
-		t.Skip("only JetStream's store rebuilds an origin because of a hole")
-	}
-	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) { c.Broker.RebuildWholeLogs = true }})
-	h := holeHistory()
-	// The entries fill three block files of the default size, and take many frames, so that the rebuild can be seen in progress.
-	const size = 100_000
-	fillWith(t, r, h, 1, 180, size)
-	holds(t, r, h, "eu-west", 180)
-	r.Kill(t, "eu-west")
-	fillWith(t, r, h, 181, 240, size)
-	punchHole(t, r, h)
-	r.Rate(t, "eu-west", "us-east", 5*size)
-	r.Rate(t, "us-east", "eu-west", 5*size)
-	r.Launch(t, "us-east")
-	r.Restart(t, "eu-west")
-	js := connect(t, r.site(t, "us-east").Region)
-	for range 2 {
-		testkit.Await(t, 30*time.Second, func(ctx context.Context) error {
-			ctx, cancel := context.WithTimeout(ctx, time.Second) // there may be no response during the rebuild
-			defer cancel()
-			s, err := js.Stream(ctx, stream("us-east"))
-			if err != nil {
-				return err
-			}
-			if n := s.CachedInfo().State.Msgs; n == 0 || n > 175 {
-				return fmt.Errorf("us-east holds %d entries", n)
-			}
-			return nil
-		})
-		r.Kill(t, "us-east")
-		r.Launch(t, "us-east")
-	}
-	r.Rate(t, "eu-west", "us-east", 0)
-	r.Rate(t, "us-east", "eu-west", 0)
-	r.site(t, "us-east").awaitReady(t)
-	fill(t, r, h, 241, 250)
-	if a := awaitEqual(t, r, h, 250, nil); a.Lost.Len() > 0 {
-		t.Errorf("%+v", a)
-	}
-}
-
 // The region that can fill the hole is down. The log opens with the hole and reports it, and is repaired when the
 // region returns.
 func TestHoleRemainsWhileReplicaIsDown(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: smallBlocks})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: limitSize})
 	h := holeHistory()
 	fill(t, r, h, 1, 240)
 	holds(t, r, h, "eu-west", 240)

@@ -31,15 +31,16 @@ const maxRollback = 5 * time.Second
 // No file is trusted. The recorder intercepts every sync of the process, so the model need not know what geomq syncs, and it
 // detects a missing one. Each directory gets the names that it had at a random moment in the last five seconds, but not before its
 // own last sync. Each file gets its contents of that moment or of up to five seconds earlier, but not before its own last sync. So a
-// new file may be empty, and an overwrite may be undone in some sectors or in all.
+// new file may be empty, and an overwrite may be undone in some sectors or in all. A WAL file or segment is either truncated, or has
+// zeros in some of its unsynced sectors.
 //
 // JetStream relies on a journaling file system, so its directory has two more guarantees. All names there are rolled back to the
 // same moment, which is not before the last sync of anything there. A file that has replaced another has its initial contents.
 // With Options.StrictDirectories, a new block file still survives only if its directory, and every new one above it, was synced.
 // It may have been moved since: a purge moves the newest block to a new directory, which the server does not sync.
 //
-// Not modelled: disks that ignore fsync, zeros or stale bytes in an appended tail, overwrites in block files, and the atomicity
-// of a rename from one directory to another.
+// Not modelled: disks that ignore fsync, stale bytes in an appended tail, overwrites in files that are meant to be append-only, and the
+// atomicity of a rename from one directory to another.
 func (r *Regions) PowerCut(t testing.TB, rng *rand.Rand, regions ...string) (since time.Time) {
 	t.Helper()
 	at := time.Now()

@@ -20,7 +20,7 @@ func TestPowerCutOfAReplica(t *testing.T) {
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	for range cuts {
 		after(t, time.Second+time.Duration(rng.Int64N(int64(2*time.Second))))
-		load.RecordDiskLoss("eu-west", r.PowerCut(t, rng, "eu-west"))
+		r.PowerCut(t, rng, "eu-west")
 		r.Restart(t, "eu-west")
 	}
 	checkConverged(t, r, load)

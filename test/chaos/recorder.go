@@ -25,6 +25,10 @@ const (
 	maxSyncCopy = 1 << 20
 )
 
+// appendOnlyExtensions are those of WAL files, segments and JetStream's block files. Their size is recorded at each sync, however large
+// they are, so no later write counts as synced.
+var appendOnlyExtensions = []string{".wal", ".log", ".blk"}
+
 // recorder keeps the history of a data directory so that PowerCut can roll it back. It records a version of each file and directory
 // at every scan that finds it changed, and at every sync that interceptSyncs reports. A hard link to each file keeps replaced and
 // removed files available with the same inode.
@@ -180,7 +184,7 @@ func (r *recorder) track(path, name string, now time.Time) (*inode, error) {
 		return known, nil
 	}
 	r.inodes[n.number] = n
-	n.appendOnly = filepath.Ext(name) == ".blk"
+	n.appendOnly = slices.Contains(appendOnlyExtensions, filepath.Ext(name))
 	return n, ignoreNotExist(r.record(n, now))
 }
 

@@ -92,6 +92,26 @@ func (r recording) files() string {
 	return strings.Join(files, " ")
 }
 
+// A WAL file is larger than the files whose contents are copied at each sync. What is appended after a sync must be at risk nevertheless.
+func TestPowerCutTruncatesOrTearsUnsyncedTailOfLargeWAL(t *testing.T) {
+	synced, unsynced := strings.Repeat("s", 2*maxSyncCopy), strings.Repeat("u", 16*atomicWrite)
+	truncated := map[bool]bool{}
+	for seed := range uint64(16) {
+		r := newRecording(t, "write 1.wal "+synced)
+		at := time.Now()
+		r.intercept(func() error { return r.script("append 1.wal s; sync 1.wal; append 1.wal " + unsynced) })
+		r.powerCut(seed, time.Now(), at, false)
+		tail, kept := strings.CutPrefix(r.files(), "1.wal=s"+synced)
+		if !kept || tail == unsynced {
+			t.Fatalf("seed %d: the synced bytes are kept: %t, and %d others", seed, kept, len(tail))
+		}
+		truncated[tail == ""] = true
+	}
+	if len(truncated) != 2 {
+		t.Errorf("all seeds have the same outcome; truncated: %v", truncated)
+	}
+}
+
 func TestPowerCutKeepsOnlyWhatWasSynced(t *testing.T) {
 	const streams = "mkdir jetstream/a; mkdir jetstream/b; write jetstream/a/1.blk x"
 	for _, c := range []struct {

@@ -16,8 +16,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/broker/log/logstore"
+	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
@@ -32,10 +32,9 @@ func TestOriginRecoversTailFromReplica(t *testing.T) {
 	parallel.Long(t)
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true, Configure: flushAsync})
 	work := runningGroup(t, r)
 	load := StartWorkload(t, r, 400, seed, "us-east")
-	after(t, maxRollback+time.Second)
 	reached(t, load, "eu-west", "us-east", 100)
 	lost := outageNow()
 	since := powerCutLosingTail(t, r, load, rng, "us-east", "eu-west")
@@ -93,7 +92,7 @@ func TestGroupDefinitionsSurviveAPowerCut(t *testing.T) {
 func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand, origin, replica string) (since time.Time) {
 	t.Helper()
 	measured := time.Now()
-	loseTail := markTail(t, r.site(t, origin), stream(origin))
+	loseTail := markTail(t, r.site(t, origin))
 	var end uint64 // read after the sizes, so those cover no later offset
 	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
 		end, err = load.end(ctx, origin, origin)
@@ -108,15 +107,11 @@ func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand
 	return since
 }
 
-// markTail returns a function that removes, after a power cut, everything that a stream with
-// flush: async stores from now on. PowerCut alone may lose nothing: it picks a random moment, and
-// it keeps whatever the kernel happened to write back. In the storage engine, the broker's other single copies lose their tails too.
-func markTail(t *testing.T, s *site, stream string) (lose func()) {
+// markTail returns a function that removes, after a power cut, everything that a broker stores in the WAL of its single copies from
+// now on. PowerCut alone may lose nothing of a log with flush: async, which is synced within a fraction of a second.
+func markTail(t *testing.T, s *site) (lose func()) {
 	t.Helper()
-	files := filepath.Join(s.data, "jetstream", "APP", "streams", stream, "msgs", "*.blk")
-	if broker.UsesEngine {
-		files = filepath.Join(logstore.Dir(s.data), "local", "wal", "*")
-	}
+	files := filepath.Join(logstore.Dir(s.data), "local", "wal", "*")
 	before := fileSizes(t, files)
 	return func() {
 		for path, size := range fileSizes(t, files) {
@@ -254,20 +249,33 @@ func nodeAt(t *testing.T, r *Regions, at string) *apiclient.Client {
 	return c
 }
 
-// All regions lose power. Every message that survives on any disk must be kept. Acknowledged messages on no disk are
-// counted, and their offsets are not reused.
+// All regions lose power. By default, no acknowledged message is lost. With flush: async, every message that survives on any
+// disk must be kept. Acknowledged messages on no disk are counted, and their offsets are not reused.
 func TestPowerCutOfAllMachines(t *testing.T) {
 	t.Parallel()
+	t.Run("default", func(t *testing.T) { allRegionsLosePower(t, false) })
+	t.Run("flush async", func(t *testing.T) { allRegionsLosePower(t, true) })
+}
+
+func allRegionsLosePower(t *testing.T, async bool) {
+	t.Parallel()
 	seed := testkit.Seed(t)
-	r := StartRegions(t, Options{PowerCuts: true, Configure: fastFailback})
+	r := StartRegions(t, Options{PowerCuts: true, Configure: func(c *configs.Config) {
+		fastFailback(c)
+		if async {
+			flushAsync(c)
+		}
+	}})
 	work := runningGroup(t, r)
 	load := StartWorkload(t, r, 400, seed)
 	reached(t, load, "ap-south", "us-east", 300)
 	names := []string{"us-east", "eu-west", "ap-south"}
 	lost := outage{from: r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), names...)} // group acknowledgements are lost too
 	lost.to = time.Now()
-	for _, name := range names {
-		load.RecordSurvivors(name, r.InspectDisk(t, name, load.Histories))
+	if async {
+		for _, name := range names {
+			load.RecordSurvivors(name, r.InspectDisk(t, name, load.Histories))
+		}
 	}
 	for _, name := range names {
 		r.Launch(t, name)

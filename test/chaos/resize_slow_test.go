@@ -3,7 +3,6 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -15,9 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
@@ -328,16 +325,11 @@ func TestSlowVerifyFindsCorruptCopyOfFollower(t *testing.T) {
 	})
 	l.operate("broker drain us-east-2")
 	l.verifyBrokers(3)
-	if broker.UsesEngine {
-		storetest.Corrupt(t, l.site(t, "us-east-2").data, must.Get(geo.ParseCommitLog(ack.Stream))(t), geo.Offset(ack.Sequence))
-	} else {
-		block := filepath.Join(datadir.Stream(l.site(t, "us-east-2").data, ack.Stream), "msgs", "1.blk")
-		editBlock(t, block, func(b []byte) []byte { return bytes.ReplaceAll(b, []byte("original"), []byte("modified")) })
-	}
+	storetest.Corrupt(t, l.site(t, "us-east-2").data, must.Get(geo.ParseCommitLog(ack.Stream))(t), geo.Offset(ack.Sequence))
 	l.expect(0, "; not read: ", "verify --brokers=false "+ack.Stream)
 	l.expect(1, "DIFFERENT", "verify "+ack.Stream)
 
-	// The repair fills a block that has no message left. That block must accept further messages, and survive a kill.
+	// The repair replaces the log's only chunk. The copy must accept further messages, and survive a kill.
 	l.verifyBrokers(3)
 	l.fill(js, Log, "orders.kept.1")
 	l.verifyBrokers(3)

@@ -141,7 +141,26 @@ func (b *rollback) restoreContents(file *inode, at time.Time, inJetStream bool) 
 		return nil
 	}
 	b.files++
+	if !inJetStream && b.rng.IntN(3) == 0 {
+		return b.tear(file, was.size, info.Size())
+	}
 	return os.Truncate(file.path, was.size)
+}
+
+// tear keeps the size of a file, but not all sectors that were appended between two sizes. The others read as zeros.
+func (b *rollback) tear(file *inode, from, to int64) error {
+	torn, err := os.OpenFile(file.path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	for from < to && err == nil {
+		end := min(from-from%atomicWrite+atomicWrite, to)
+		if b.rng.IntN(2) == 0 {
+			_, err = torn.WriteAt(make([]byte, end-from), from)
+		}
+		from = end
+	}
+	return errors.Join(err, torn.Close())
 }
 
 // rewrite gives a file its old size and contents. In half of the files, some overwritten sectors keep their new contents.

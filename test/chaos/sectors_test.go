@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -11,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/log/logstore"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
@@ -19,47 +17,13 @@ import (
 	"geomq/internal/testkit"
 )
 
-// streamDir returns a node's directory of us-east's log.
-func streamDir(t testing.TB, r *Regions, node string) string {
-	return filepath.Join(r.site(t, node).data, "jetstream", "APP", "streams", stream("us-east"))
-}
-
-// zeroSector overwrites 4 KiB of a node's block file, beginning at the ID of an entry that fill has published.
-func zeroSector(t testing.TB, r *Regions, node string, entry int) {
+// corruptEntry corrupts the chunk with an offset of us-east's log at a node.
+func corruptEntry(t testing.TB, r *Regions, node string, offset geo.Offset) {
 	t.Helper()
-	overwriteAt(t, r, node, entry, make([]byte, 4096))
+	storetest.Corrupt(t, r.site(t, node).data, eastLog, offset)
 }
 
-func overwriteAt(t testing.TB, r *Regions, node string, entry int, with []byte) {
-	t.Helper()
-	if broker.UsesEngine {
-		storetest.Corrupt(t, r.site(t, node).data, eastLog, geo.Offset(entry))
-		return
-	}
-	id := fmt.Appendf(nil, holeKey+"\r\n", entry)
-	files, _ := filepath.Glob(filepath.Join(streamDir(t, r, node), "msgs", "*.blk")) // the pattern is valid
-	for _, path := range files {
-		data, err := os.ReadFile(path)
-		if at := bytes.Index(data, id); err == nil && at >= 0 {
-			copy(data[at:], with)
-			editBlock(t, path, func([]byte) []byte { return data })
-			return
-		}
-	}
-	t.Fatalf("%s has no entry %d", node, entry)
-}
-
-func awaitNoSalvagedFiles(t *testing.T, r *Regions, node string) {
-	t.Helper()
-	testkit.Await(t, convergeTimeout, func(context.Context) error {
-		if _, err := os.Stat(filepath.Join(streamDir(t, r, node), "damaged")); err == nil {
-			return fmt.Errorf("%s still keeps a corrupt file", node)
-		}
-		return nil
-	})
-}
-
-// A sector among the replicated entries of the only block file is damaged while the origin is stopped. The entries behind it, which no
+// A sector among the replicated entries is damaged while the origin is stopped. The entries behind it, which no
 // other region has, survive.
 func TestBadSectorSparesUnreplicatedEntries(t *testing.T) {
 	t.Parallel()
@@ -70,17 +34,16 @@ func TestBadSectorSparesUnreplicatedEntries(t *testing.T) {
 	r.Kill(t, "eu-west")
 	fill(t, r, h, 201, 240)
 	killAfterCheckpoint(t, r, "us-east")
-	zeroSector(t, r, "us-east", 100)
+	corruptEntry(t, r, "us-east", 100)
 	r.Restart(t, "eu-west")
 	r.Restart(t, "us-east")
 	awaitRepaired(t, r, h, 240, "us-east", "eu-west")
-	awaitNoSalvagedFiles(t, r, "us-east")
 }
 
 // A sector destroys entries that no other region has. The origin reports the loss, replicates the entries behind it, and reuses no offset.
 func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
 	t.Parallel()
-	for name, entry := range map[string]int{"middle": 120, "end": 238} {
+	for name, entry := range map[string]geo.Offset{"middle": 120, "end": 238} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -90,17 +53,14 @@ func TestBadSectorInUnreplicatedEntriesIsWrittenOff(t *testing.T) {
 			r.Kill(t, "eu-west")
 			fill(t, r, h, 101, 240)
 			killAfterCheckpoint(t, r, "us-east")
-			zeroSector(t, r, "us-east", entry)
+			corruptEntry(t, r, "us-east", entry)
 			r.Restart(t, "eu-west")
 			r.Restart(t, "us-east")
 			awaitCommandText(t, r, "us-east", "log.epoch", true, "events")
 			if offset := nextOffset(t, r); offset <= 240 {
 				t.Errorf("I4: offset %d was acknowledged again", offset)
 			}
-			destroyed := 4096/holeBody + 1 // at most
-			if broker.UsesEngine {
-				destroyed = 256<<10/holeBody + 1 // a chunk
-			}
+			const destroyed = 256<<10/holeBody + 1 // at most a chunk
 			testkit.Await(t, convergeTimeout, func(context.Context) error {
 				if n := countEntries(t, r, "eu-west"); n < 241-destroyed {
 					return fmt.Errorf("I14: only %d entries were replicated", n)
@@ -123,9 +83,8 @@ func consumerWaitsForRepair(t *testing.T, streamName string) {
 	t.Parallel()
 	const entries = 240
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
-		smallBlocks(c)
+		limitSize(c)
 		c.Scrub.Rate = 0
-		c.Logs[0].DedupeWindow = 100 * time.Millisecond // a start reads the entries within it
 	}})
 	h := holeHistory()
 	fill(t, r, h, 1, entries)
@@ -138,7 +97,7 @@ func consumerWaitsForRepair(t *testing.T, streamName string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	zeroSector(t, r, "us-east", 150)
+	corruptEntry(t, r, "us-east", 150)
 
 	for next, deadline := 1, time.Now().Add(convergeTimeout); next <= entries; {
 		batch, err := consumer.Fetch(10, jetstream.FetchMaxWait(time.Second))
@@ -153,7 +112,6 @@ func consumerWaitsForRepair(t *testing.T, streamName string) {
 		}
 	}
 	awaitLogged(t, r, "us-east", restoredText+"eu-west")
-	awaitNoSalvagedFiles(t, r, "us-east")
 }
 
 // Origin and replica each have a flipped bit in the same sealed block.
@@ -165,9 +123,9 @@ func TestHoldersWithCorruptEntriesInOneBlockRepairEachOther(t *testing.T) {
 	fill(t, r, h, 1, entries)
 	holds(t, r, h, "eu-west", entries)
 	awaitCommandText(t, r, "eu-west", "1,024", true, "log", "ls") // sealed
-	for node, entry := range map[string]int{"us-east": 300, "eu-west": 700} {
+	for node, entry := range map[string]geo.Offset{"us-east": 300, "eu-west": 700} {
 		shutDown(t, r, node)
-		overwriteAt(t, r, node, entry, []byte("H"))
+		corruptEntry(t, r, node, entry)
 	}
 	r.Restart(t, "us-east")
 	r.Restart(t, "eu-west")
@@ -175,7 +133,7 @@ func TestHoldersWithCorruptEntriesInOneBlockRepairEachOther(t *testing.T) {
 	verified(t, r)
 }
 
-// A replica loses all block files of a log that no longer begins at offset 1.
+// A replica loses all segments of a log that no longer begins at offset 1.
 func TestReplicaWithoutFilesResumes(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}})
@@ -196,11 +154,7 @@ func TestReplicaWithoutFilesResumes(t *testing.T) {
 	}
 	awaitCount(140)
 	shutDown(t, r, "eu-west")
-	files := filepath.Join(streamDir(t, r, "eu-west"), "msgs")
-	if broker.UsesEngine {
-		files = storetest.Parts(r.site(t, "eu-west").data)[eastLog]
-	}
-	if err := os.RemoveAll(files); err != nil {
+	if err := os.RemoveAll(storetest.Parts(r.site(t, "eu-west").data)[eastLog]); err != nil {
 		t.Fatal(err)
 	}
 	fill(t, r, h, 241, 250)
@@ -209,37 +163,14 @@ func TestReplicaWithoutFilesResumes(t *testing.T) {
 	verified(t, r)
 }
 
-// The only file of a running origin is removed. The server keeps writing to it, so it must be saved before it is closed.
-func TestRemovedOpenFileIsWrittenAgain(t *testing.T) {
-	if broker.UsesEngine {
-		t.Skip("only JetStream's store writes a removed file again")
-	}
-	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east"}})
-	h := holeHistory()
-	fill(t, r, h, 1, 50)
-	path := filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk")
-	blockDamages["lost file"](t, path, 0)
-	fill(t, r, h, 51, 60)
-	testkit.Await(t, convergeTimeout, func(context.Context) error { _, err := os.Stat(path); return err })
-	fill(t, r, h, 61, 70)
-	r.Kill(t, "us-east")
-	r.Restart(t, "us-east")
-	awaitRepaired(t, r, h, 70, "us-east")
-}
-
-// An origin without replicas is killed right after an acknowledgement, and its file is then cut short.
+// An origin without replicas is killed right after an acknowledgement, and its WAL is then cut short.
 func TestFileCutShortAfterKillReusesNoOffset(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east"}})
 	fill(t, r, holeHistory(), 1, 50)
 	r.Kill(t, "us-east")
-	path := filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk")
-	if broker.UsesEngine {
-		files, _ := filepath.Glob(filepath.Join(logstore.Dir(r.site(t, "us-east").data), "local", "wal", "*.wal")) // the pattern is valid
-		path = files[len(files)-1]
-	}
-	editBlock(t, path, func(data []byte) []byte { return data[:(len(data)-100)|1] })
+	files, _ := filepath.Glob(filepath.Join(logstore.Dir(r.site(t, "us-east").data), "local", "wal", "*.wal")) // the pattern is valid
+	editFile(t, files[len(files)-1], func(data []byte) []byte { return data[:(len(data)-100)|1] })
 	r.Restart(t, "us-east")
 	if offset := nextOffset(t, r); offset <= 50 {
 		t.Errorf("I4: offset %d was acknowledged again", offset)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -49,7 +48,7 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 	nodes := r.Nodes("us-east")
 	for _, cut := range [][]string{nodes[:1], nodes} {
 		after(t, 2*time.Second)
-		loseTail := markTail(t, r.sites[0], stream("us-east"))
+		loseTail := markTail(t, r.sites[0])
 		after(t, time.Second+time.Duration(rng.Int64N(int64(time.Second))))
 		if r.PowerCut(t, rng, cut...); flush == configs.FlushAsync {
 			loseTail()
@@ -77,8 +76,7 @@ func soleCopiesLosePower(t *testing.T, mode configs.Mode, brokers int, flush con
 	}
 }
 
-// Of two logs on one broker, the one with flush: sync keeps every acknowledged message. The other one detects its loss
-// and reuses no offset.
+// Of two logs on one broker, the one with flush: sync keeps every acknowledged message. The other one reuses no offset.
 func TestSlowPowerCutWithMixedFlushPolicies(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	r := StartRegions(t, Options{Regions: []string{"us-east"}, PowerCuts: true, Configure: func(c *configs.Config) {
@@ -95,12 +93,8 @@ func TestSlowPowerCutWithMixedFlushPolicies(t *testing.T) {
 		go func() { written <- writeKeysTo(ctx, topic, client) }()
 	}
 	after(t, 3*time.Second)
-	loseTail := markTail(t, r.sites[0], "CLICKS@us-east")
 	after(t, time.Second+time.Duration(rng.Int64N(int64(time.Second))))
 	r.PowerCut(t, rng, "us-east")
-	if !broker.UsesEngine {
-		loseTail()
-	}
 	r.Restart(t, "us-east")
 	after(t, time.Second)
 	stop()
@@ -108,11 +102,8 @@ func TestSlowPowerCutWithMixedFlushPolicies(t *testing.T) {
 		all := <-written
 		lost := missing(t, r.sites[0].Region, all)
 		t.Logf("%s: %d messages were acknowledged, and %d of them are lost", topic, all.count(), lost)
-		switch {
-		case topic != "clicks.":
+		if topic != "clicks." { // each sync of ORDERS also stores the clicks, so they may or may not have lost any
 			checkLoss(t, configs.FlushSync, lost)
-		case !broker.UsesEngine: // there, each sync of ORDERS also stores the clicks, so none may have been lost
-			checkLoss(t, configs.FlushAsync, lost)
 		}
 		if len(all.streams) != 1 {
 			t.Errorf("%s: %d streams were written, want 1", topic, len(all.streams))

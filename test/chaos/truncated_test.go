@@ -7,15 +7,15 @@ import (
 	"geomq/geo/control"
 )
 
-func flushSync(c *configs.Config) { c.Logs[0].Flush = configs.FlushSync }
+func flushAsync(c *configs.Config) { c.Logs[0].Flush = configs.FlushAsync }
 
-// An origin without replicas is killed right after an acknowledgement. Its file then loses whole records, and looks intact.
+// An origin without replicas is killed right after an acknowledgement. Its WAL then loses whole records, and looks intact.
 func TestFileCutAtRecordAfterKillReusesNoSyncedOffset(t *testing.T) {
 	t.Parallel()
-	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: flushSync})
+	r := StartRegions(t, Options{Regions: []string{"us-east"}})
 	h := holeHistory()
 	fill(t, r, h, 1, 49)
-	loseTail := markTail(t, r.site(t, "us-east"), stream("us-east"))
+	loseTail := markTail(t, r.site(t, "us-east"))
 	fill(t, r, h, 50, 50)
 	r.Kill(t, "us-east")
 	loseTail()

@@ -15,6 +15,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/logstore"
 	"geomq/configs"
 	"geomq/internal/sys"
 	"geomq/internal/testkit"
@@ -35,7 +36,6 @@ var volumeMix = mix{name: "volumes", custom: func(t *testing.T, r *result) {
 	m.draw = []func(*faultLab) fault{v.next}
 	m.configure = func(c *configs.Config) {
 		enableSlaveReads(c)
-		compress(c)
 		c.Logs[0].Flush = v.flush
 		if c.Region == "us-east" {
 			v.volumes[c.Data] = newThinVolume(t, kind, c.Data)
@@ -75,10 +75,9 @@ func anyNodeOfUSEast(l *faultLab) string {
 }
 
 // allowLoss tells the checker that the volumes of these nodes have lost their unsynced writes. That excuses no lost message
-// with flush sync, or if the majority of a cluster was not affected.
+// with flush sync, or in a cluster, which always syncs.
 func (v *volumeLab) allowLoss(l *faultLab, nodes ...string) {
-	minority := 2*len(nodes) < len(l.regions.Nodes("us-east"))
-	if v.flush == configs.FlushSync || minority {
+	if v.flush == configs.FlushSync || len(l.regions.Nodes("us-east")) > 2 {
 		return
 	}
 	l.load.RecordDiskLoss("us-east", time.Time{})
@@ -122,10 +121,7 @@ func (v *volumeLab) exhaustPool(l *faultLab) fault {
 			extend = disk.exhaustPool(l.t)
 		},
 		end: func() {
-			blocks, _ := filepath.Glob(filepath.Join(streamDir(l.t, l.regions, node), "msgs", "*.blk")) // the pattern is valid
-			for _, path := range blocks {
-				sys.Evict(path) // starts writeback, for which the kernel would wait for up to 30 s
-			}
+			evictWAL(s)
 			l.sleep(time.Second)
 			extend()
 			l.sleep(10 * time.Second) // the node restarts, and producers retry
@@ -134,6 +130,14 @@ func (v *volumeLab) exhaustPool(l *faultLab) fault {
 			v.allowLoss(l, node)
 			l.regions.Restart(l.t, node)
 		}}
+}
+
+// evictWAL removes a node's WAL files from the page cache. That starts their writeback.
+func evictWAL(s *site) {
+	files, _ := filepath.Glob(filepath.Join(logstore.Dir(s.data), "*", "wal", "*.wal")) // the pattern is valid
+	for _, path := range files {
+		sys.Evict(path)
+	}
 }
 
 func (v *volumeLab) reattach(l *faultLab) fault {

@@ -17,7 +17,6 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/control"
-	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 
@@ -46,7 +45,7 @@ func startOnVolume(t *testing.T, kind string, configure func(*configs.Config), o
 
 func TestSlowRemountedVolumeReusesNoOffset(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, kind string) {
-		r, disk := startOnVolume(t, kind, nil)
+		r, disk := startOnVolume(t, kind, flushAsync)
 		h := holeHistory()
 		fill(t, r, h, 1, 100)
 		runTool(t, "sync", "--file-system", disk.dir)
@@ -59,14 +58,6 @@ func TestSlowRemountedVolumeReusesNoOffset(t *testing.T) {
 			t.Fatalf("I4: offset %d was acknowledged again", offset)
 		}
 		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east .*mounted again.*upper bound")
-
-		// A report that has not survived is made again.
-		shutDown(t, r, "us-east")
-		if err := os.RemoveAll(filepath.Join(filepath.Dir(streamDir(t, r, "us-east")), "GEOMQ@us-east")); err != nil {
-			t.Fatal(err)
-		}
-		r.Restart(t, "us-east")
-		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east began epoch 2")
 	})
 }
 
@@ -127,7 +118,7 @@ func TestSlowRetryAfterFailedSyncIsOnDisk(t *testing.T) {
 }
 
 func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
-	r, disk := startOnVolume(t, kind, flushSync)
+	r, disk := startOnVolume(t, kind, nil)
 	fill(t, r, holeHistory(), 1, 20)
 	js := connect(t, r.site(t, "us-east").Region)
 	body := bytes.Repeat([]byte("retried "), 50_000)
@@ -137,7 +128,7 @@ func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
 	}
 	awaitLogged(t, r, "us-east", "Critical write error: sync")
 	if evicted {
-		sys.Evict(filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk"))
+		evictWAL(r.site(t, "us-east"))
 	}
 	if killed {
 		r.Kill(t, "us-east")
