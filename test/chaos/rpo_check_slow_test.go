@@ -5,10 +5,7 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"io/fs"
 	"math"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -17,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/store/storetest"
 	"geomq/geo"
 	"geomq/geo/schedule"
 )
@@ -173,17 +171,10 @@ var deliveryHeader = regexp.MustCompile(schedule.Origin + ": " + lostRegion + `/
 
 // findDeliveries adds the offsets of the scheduled messages whose deliveries are in a data directory. A consumer could not
 // tell, because it may miss the last messages before a kill.
-func findDeliveries(dir string, found map[geo.Offset]bool) error {
-	return filepath.WalkDir(dir, func(path string, _ fs.DirEntry, err error) error {
-		if err != nil || filepath.Ext(path) != ".blk" {
-			return err
-		}
-		block, err := os.ReadFile(path)
-		for _, match := range deliveryHeader.FindAllSubmatch(block, -1) {
-			found[offsetOf(string(match[1]))] = true
-		}
-		return err
-	})
+func findDeliveries(t testing.TB, dir string, found map[geo.Offset]bool) {
+	for _, match := range deliveryHeader.FindAllSubmatch(storetest.Headers(t, dir), -1) {
+		found[offsetOf(string(match[1]))] = true
+	}
 }
 
 // rpoHistory is the input of the checker for I17.

@@ -221,9 +221,7 @@ func (l *rpoLab) destroy() *rpoHistory {
 	history := &rpoHistory{spread: l.spread, asyncPeriods: asyncPeriods{}, deliveredByOrigin: map[geo.Offset]bool{}}
 	for _, node := range nodes {
 		history.asyncPeriods.parse(l.regions.Output(l.t, node))
-		if err := findDeliveries(l.regions.site(l.t, node).data, history.deliveredByOrigin); err != nil {
-			l.t.Fatal(err)
-		}
+		findDeliveries(l.t, l.regions.site(l.t, node).data, history.deliveredByOrigin)
 		l.regions.Wipe(l.t, node)
 	}
 	l.logf("destroyed %s, which had delivered %d scheduled messages; asynchronous periods: %v", lostRegion, len(history.deliveredByOrigin), history.asyncPeriods)

@@ -27,23 +27,41 @@ func Peek(fsys vfs.FS, dir string) ([]Info, error) {
 	for _, stored := range m.Parts {
 		parts[stored.Number] = Info{ID: stored.ID, Number: stored.Number, Metadata: stored.Metadata}
 	}
+	records, err := recordsAfter(fsys, dir, m)
+	if err != nil {
+		return nil, err
+	}
+	for _, batch := range records {
+		for r := varint.NewReader(batch); r.Len() > 0 && !r.Failed(); {
+			parts.apply(readRecord(r))
+		}
+	}
+	return slices.Collect(maps.Values(parts)), nil
+}
+
+// PeekRecords is like Peek, but returns the decompressed records of each batch in the WAL.
+func PeekRecords(fsys vfs.FS, dir string) ([][]byte, error) {
+	m, err := readManifest(fsys, dir)
+	if err != nil {
+		return nil, err
+	}
+	return recordsAfter(fsys, dir, m)
+}
+
+func recordsAfter(fsys vfs.FS, dir string, m *manifest) (batches [][]byte, err error) {
 	o := Options{}.withDefaults()
 	o.Logs.FS = fsys
 	entries, err := wal.Peek(o.walOptions(dir, m.WAL), m.Applied)
 	if err != nil {
 		return nil, err
 	}
-	var decompressed []byte
 	for _, e := range entries {
-		if e.GetType() != raftpb.EntryNormal || len(e.GetData()) == 0 {
-			continue
-		}
-		records, _ := recordsOf(e.GetData(), &decompressed) // Open reports an invalid batch
-		for r := varint.NewReader(records); r.Len() > 0 && !r.Failed(); {
-			parts.apply(readRecord(r))
+		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
+			records, _ := recordsOf(e.GetData(), new([]byte)) // Open reports an invalid batch
+			batches = append(batches, records)
 		}
 	}
-	return slices.Collect(maps.Values(parts)), nil
+	return batches, nil
 }
 
 // peeked has the parts by their numbers.

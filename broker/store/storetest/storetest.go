@@ -21,6 +21,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
+	"geomq/internal/testkit/must"
 )
 
 // checkpointTimeout is the time within which a running broker writes its chunks.
@@ -37,17 +38,45 @@ type Chunk struct {
 func Parts(data string) map[geo.CommitLog]string {
 	root := logstore.Dir(data)
 	dirs := map[geo.CommitLog]string{}
-	shards, _ := os.ReadDir(root) // then there are no parts
-	for _, dir := range shards {
-		if !dir.IsDir() || filepath.Ext(dir.Name()) != "" {
-			continue
-		}
-		infos, _ := shard.Peek(vfs.OS(root), dir.Name()) // a running broker may have replaced a file
+	for _, dir := range shards(root) {
+		infos, _ := shard.Peek(vfs.OS(root), dir) // a running broker may have replaced a file
 		for _, info := range infos {
-			dirs[info.ID] = filepath.Join(root, dir.Name(), "parts", strconv.FormatUint(info.Number, 10))
+			dirs[info.ID] = filepath.Join(root, dir, "parts", strconv.FormatUint(info.Number, 10))
 		}
 	}
 	return dirs
+}
+
+func shards(root string) (names []string) {
+	dirs, _ := os.ReadDir(root) // then there are no shards
+	for _, dir := range dirs {
+		if dir.IsDir() && filepath.Ext(dir.Name()) == "" {
+			names = append(names, dir.Name())
+		}
+	}
+	return names
+}
+
+// Headers returns bytes that contain the headers of all entries of a stopped broker, among other data.
+func Headers(t testing.TB, data string) (text []byte) {
+	t.Helper()
+	root := logstore.Dir(data)
+	for _, dir := range shards(root) {
+		batches := must.Get(shard.PeekRecords(vfs.OS(root), dir))(t)
+		text = append(text, slices.Concat(batches...)...)
+	}
+	for id := range Parts(data) {
+		for _, c := range Chunks(data, id) {
+			content := must.Get(os.ReadFile(c.Path))(t)
+			decoded := must.Get(chunk.Decode(content[c.Position:c.Position+c.Size], chunk.Entries))(t)
+			for i := range decoded.Len() {
+				var e entry.Entry
+				decoded.Entry(i, &e)
+				text = append(text, e.Header...)
+			}
+		}
+	}
+	return text
 }
 
 // Chunks returns the chunks of a part in the order of their offsets, up to the first invalid one of each segment. A running broker may
