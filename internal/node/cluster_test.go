@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/cluster"
 	"geomq/configs"
 	"geomq/geo"
@@ -316,9 +315,6 @@ func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	before, err := log.Extent(t.Context())
 	if err != nil {
 		t.Fatal(err)
-	}
-	if !broker.UsesEngine { // it keeps control logs on every broker
-		w.dropCopies(brokers[0], control)
 	}
 	w.nodes["eu-west"].Event(testRecord("while it is copied", "while it is copied"))
 	w.awaitEvent(brokers[0], "eu-west", "while it is copied")

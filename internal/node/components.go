@@ -107,10 +107,10 @@ func (n *Node) newBuckets() *kv.Manager {
 }
 
 // newRecovery creates the component that recovers the region's own logs. Gossip is not running yet.
-func (n *Node) newRecovery(unloaded recovery.Unloaded, tuning *replication.Tuning) *recovery.Manager {
+func (n *Node) newRecovery(tuning *replication.Tuning) *recovery.Manager {
 	c := n.components
 	return recovery.New(recovery.Deps{
-		Shared: &n.shared, Workers: n.workers, Unloaded: unloaded, Regions: c.failover, Queues: c.queues,
+		Shared: &n.shared, Workers: n.workers, Regions: c.failover, Queues: c.queues,
 		Purges: c.logAdmin, Limits: tuning, Link: c.links.linkConfig, Confirmations: c.confirmations,
 	})
 }

@@ -1,13 +1,10 @@
 package node_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
-	"os"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,39 +13,18 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
-	"geomq/broker/server/datadir"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/must"
 )
 
 func enableView(c *configs.Config) { c.Logs[0].View = true }
 
-// lose removes an entry from the copies of some nodes without a recorded reason, as a repair does with a corrupt one.
+// lose turns one entry into damage in the copies of some nodes.
 func (w *deployment) lose(id geo.CommitLog, offset geo.Offset, nodes ...geo.Region) {
 	w.t.Helper()
-	if broker.UsesEngine {
-		w.damage(id, one(offset), nodes...)
-		return
-	}
-	for _, name := range nodes {
-		files := must.Get(w.nodes[name].Broker().Blocks().Copy(id))(w.t)
-		testkit.Await(w.t, startTimeout, func(context.Context) error {
-			if last := files.Extent().Last; last < offset {
-				return fmt.Errorf("%s in %s ends at %d", id, name, last)
-			}
-			return nil
-		})
-	}
-	for _, name := range nodes {
-		files := must.Get(w.nodes[name].Broker().Blocks().Copy(id))(w.t)
-		if err := files.Erase(geo.Ranges{one(offset)}); err != nil {
-			w.t.Fatal(err)
-		}
-	}
+	w.damage(id, one(offset), nodes...)
 }
 
 // command runs geomq against a node.
@@ -127,15 +103,6 @@ func (w *deployment) restartWithView(names ...geo.Region) {
 	}
 }
 
-// corruptFile flips a bit of some text in the first block file of a log at a stopped node.
-func (w *deployment) corruptFile(name geo.Region, id geo.CommitLog, text string) {
-	w.t.Helper()
-	path := filepath.Join(datadir.Stream(w.cfgs[name].Data, id.Stream()), "msgs", "1.blk")
-	data := must.Get(os.ReadFile(path))(w.t)
-	data[bytes.Index(data, []byte(text))] ^= 1
-	must.NoError(w.t, os.WriteFile(path, data, 0o600))
-}
-
 // The view does not pass a missing or corrupt entry, and has it once it has been restored.
 func TestViewWaitsForDamagedEntry(t *testing.T) {
 	t.Run("missing", func(t *testing.T) {
@@ -147,11 +114,7 @@ func TestViewWaitsForDamagedEntry(t *testing.T) {
 	t.Run("corrupt", func(t *testing.T) {
 		viewWaitsForDamage(t, func(w *deployment) {
 			w.stop("us-east")
-			if broker.UsesEngine {
-				storetest.Corrupt(t, w.cfgs["us-east"].Data, orders, 3)
-				return
-			}
-			w.corruptFile("us-east", orders, "message 2")
+			storetest.Corrupt(t, w.cfgs["us-east"].Data, orders, 3)
 		})
 	})
 }
@@ -167,7 +130,7 @@ func viewWaitsForDamage(t *testing.T, stopAndDamage func(*deployment)) {
 	enableView(w.cfgs["us-east"])
 	w.up("us-east")
 	w.awaitLossCommand("us-east")
-	if !broker.UsesEngine || strings.HasSuffix(t.Name(), "missing") { // a corrupt chunk has all five
+	if strings.HasSuffix(t.Name(), "missing") { // a corrupt chunk has all five
 		w.readView("us-east", 2)
 	}
 	enableView(w.cfgs["eu-west"])

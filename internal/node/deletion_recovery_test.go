@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
@@ -69,7 +70,7 @@ func TestRestoredOriginRecoversDeletions(t *testing.T) {
 		w.awaitDeletions(region, 1)
 	}
 	w.stop("us-east")
-	stored := logsDir(w.cfgs["us-east"].Data)
+	stored := logstore.Dir(w.cfgs["us-east"].Data)
 	if err := os.CopyFS(stored+"-old", os.DirFS(stored)); err != nil {
 		t.Fatal(err)
 	}

@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
@@ -73,7 +72,7 @@ func TestBrokerRestartsAfterWriteFailure(t *testing.T) {
 	}
 	next := w.awaitAccepted(js)
 	restarted := w.nodes["us-east"].Broker().ServerID() != server
-	if next <= acked || restarted == broker.UsesEngine { // the storage engine opens its files again by itself
+	if next <= acked || restarted { // the storage engine opens its files again by itself
 		t.Fatalf("%d messages were acknowledged, the next one is at %d", acked, next)
 	}
 	w.holds("eu-west", "ORDERS@us-east", next)

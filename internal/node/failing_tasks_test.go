@@ -4,13 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
 
-	"geomq/broker"
 	"geomq/broker/log/streams"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
@@ -25,18 +22,14 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t)
 	master, slave := w.master()
-	obstacle := filepath.Join(w.cfgs[slave].Data, "jetstream", "APP", "streams", orders.Stream())
 	w.publish(w.client(master), 10)
 	w.inSync(master, slave)
 	err := w.nodes[slave].WithLinkPaused(t.Context(), orders, func() error {
 		if err := w.nodes[slave].Broker().RemoveOrigin(t.Context(), orders); err != nil {
 			return err
 		}
-		if broker.UsesEngine { // a replica is in its place
-			_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), streams.ReplicaConfig{ID: orders})
-			return err
-		}
-		return os.WriteFile(obstacle, nil, 0o600)
+		_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), streams.ReplicaConfig{ID: orders}) // a replica is in its place
+		return err
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -64,11 +57,7 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 		t.Errorf("the problem is %+v", p)
 	}
 	t.Log(p.Text)
-	if broker.UsesEngine {
-		must.NoError(t, w.nodes[slave].Broker().Remove(t.Context(), orders))
-	} else {
-		must.NoError(t, os.Remove(obstacle))
-	}
+	must.NoError(t, w.nodes[slave].Broker().Remove(t.Context(), orders))
 	w.inSync(master, slave)
 	awaitProblems(0)
 }

@@ -4,16 +4,12 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/internal/testkit/parallel"
 )
 
 // Two of three disks are lost, first while the third broker lags, and then while it runs.
 func TestClusterRecoversAfterLosingMostDisks(t *testing.T) {
-	if !broker.UsesEngine {
-		t.Skip("only the storage engine")
-	}
 	parallel.Long(t)
 	w, brokers := newCluster(t, longOpenWait(t))
 	survivor := brokers[2]

@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -185,7 +184,7 @@ func (w *deployment) sameMessages(region geo.Region, stream jetstream.Stream, at
 			continue
 		}
 		id, stored := got.Header.Get("Gq-Nats-Msg-Id"), got.Header.Get("Geomq-Time")
-		if broker.UsesEngine && region == "us-east" { // an origin escapes nothing
+		if region == "us-east" { // an origin escapes nothing
 			id, stored = got.Header.Get("Nats-Msg-Id"), fmt.Sprint(got.Time.UnixNano())
 		}
 		if got.Subject != want.Subject || string(got.Data) != string(want.Data) || got.Header.Get("Zebra") != want.Header.Get("Zebra") ||

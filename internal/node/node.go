@@ -66,7 +66,7 @@ type Node struct {
 
 	// open creates these.
 	integrity *integrity.Checker
-	parts     *integrity.Parts // nil unless broker.UsesEngine
+	parts     *integrity.Parts
 	endpoints endpoints
 	responder *responder
 

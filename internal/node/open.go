@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/upgrade"
@@ -43,9 +42,8 @@ const leaveTimeout = time.Second
 func (n *Node) open(ctx context.Context) error {
 	// First, so that the broker does not lead streams while the node waits for DNS.
 	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
-	var unloaded recovery.Unloaded
 	if err == nil {
-		unloaded, err = n.prepareDataDir()
+		err = n.prepareDataDir()
 	}
 	setAside := logstore.SetAside(n.cfg.Data)
 	var blocked []geo.Topic
@@ -57,7 +55,7 @@ func (n *Node) open(ctx context.Context) error {
 		err = n.recoverParts(ctx, setAside)
 	}
 	if err == nil {
-		err = n.openComponents(ctx, unloaded, blocked)
+		err = n.openComponents(ctx, blocked)
 	}
 	if err == nil {
 		err = n.openEndpoints(advertised)
@@ -70,18 +68,14 @@ func (n *Node) open(ctx context.Context) error {
 }
 
 // prepareDataDir opens and repairs the data directory.
-func (n *Node) prepareDataDir() (unloaded recovery.Unloaded, err error) {
+func (n *Node) prepareDataDir() (err error) {
 	if err = topology.Check(n.config()); err != nil {
-		return unloaded, err
+		return err
 	}
 	if n.shared.DataDir, err = n.openDataDir(); err != nil {
-		return unloaded, err
+		return err
 	}
-	if err = n.repairFiles(); err != nil {
-		return unloaded, err
-	}
-	dir := n.shared.DataDir
-	return recovery.RepairStreams(n.cfg.Data, dir.UncleanReason(), dir.KilledIn(), n.cfg.Broker.Clustered(), n.log)
+	return n.repairFiles()
 }
 
 // openStore starts the broker. It returns the topics of retired logs, on which publishes are blocked.
@@ -128,7 +122,6 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Conversion = upgrade.Conversion{
 		StoppedCleanly: n.shared.DataDir.Marker.Previous().Clean, Prepare: func() error { return topology.Save(n.config()) }, Log: n.log,
 	}
-	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
 	cfg.HasStandbys = n.cfg.Broker.Elects()
 	cfg.PublishLatency = n.latency.Observer
 	cfg.Confirmer = c.confirmer
@@ -169,13 +162,12 @@ func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
 	return dir, checkpoint.ResyncTails(n.cfg.Data)
 }
 
-// repairFiles repairs the damaged files other than those of ordinary logs. Its event is written once the control log is open.
+// repairFiles repairs the damaged files other than those of the storage engine. Its event is written once the control log is open.
 func (n *Node) repairFiles() error {
 	n.integrity = integrity.New(integrity.Config{
-		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.shared.DataDir.Marker, Log: n.log,
-		Clustered:  n.cfg.Broker.Clustered(),
-		Replicated: func() bool { return len(n.config().Regions) > 1 || n.cfg.Broker.Elects() },
-		Writable:   func() bool { return n.shared.Broker.Engine().Failing() == nil },
+		Data: n.cfg.Data, Marker: n.shared.DataDir.Marker, Log: n.log,
+		Clustered: n.cfg.Broker.Clustered(),
+		Writable:  func() bool { return n.shared.Broker.Engine().Failing() == nil },
 	})
 	findings, err := n.integrity.Repair()
 	if len(findings) > 0 {
@@ -186,9 +178,6 @@ func (n *Node) repairFiles() error {
 
 // recoverParts recovers damaged seals and journals. setAside has what the storage engine had set aside before this start.
 func (n *Node) recoverParts(ctx context.Context, setAside []string) error {
-	if !broker.UsesEngine {
-		return nil
-	}
 	n.parts = integrity.NewParts(integrity.PartsConfig{
 		Data: n.cfg.Data, Region: n.cfg.Region, Logs: n.shared.Store, Marker: n.shared.DataDir.Marker, Limiter: n.scrubLimiter,
 		SetAside: setAside, Events: n.events, Log: n.log,
@@ -198,7 +187,7 @@ func (n *Node) recoverParts(ctx context.Context, setAside []string) error {
 
 // openComponents creates the components and the worker of each log. The order matters: a component must be created
 // after its dependencies, except for those that closeCycles sets.
-func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, blocked []geo.Topic) (err error) {
+func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
 	c := n.components
 	c.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients, Decisions: &n.metadata.decisions})
 	c.duplicates = recovery.NewDuplicateGuard(&n.shared)
@@ -220,10 +209,10 @@ func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, b
 	c.buckets = n.newBuckets()
 	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.metadata.decisions})
 	c.links = &linkFactory{shared: &n.shared, tuning: tuning, groups: c.groups, master: c.master}
-	c.recovery = n.newRecovery(unloaded, tuning)
+	c.recovery = n.newRecovery(tuning)
 	c.replicas = n.newReplicas(tuning)
 	c.retired = n.newRetired(blocked)
-	c.views = view.New(view.Deps{Shared: &n.shared, ScrubLimiter: n.scrubLimiter, NewLog: n.planner.newLog})
+	c.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.planner.newLog})
 	c.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{n.workers, n.planner}})
 	c.broadcast = broadcast.New(&n.shared)
 	n.closeCycles()
@@ -242,8 +231,8 @@ func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, b
 // closeCycles sets the dependencies on components that are created after their users.
 func (n *Node) closeCycles() {
 	c := n.components
-	n.shared.Store.Placement, n.shared.Store.Recovery = c.queues, c.recovery
-	c.balancer.Readiness, c.recovery.Blocks = c.status, c.replicas
+	n.shared.Store.Placement = c.queues
+	c.balancer.Readiness, c.recovery.Repairer = c.status, c.replicas
 	c.status.Controller = c.failover
 	n.shared.Features.Features = c.features(n.shared.Peers, n.users)
 	c.definitions.Features = n.shared.Features.Features

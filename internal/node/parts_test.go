@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker"
 	"geomq/broker/log/logstore"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
@@ -21,13 +20,6 @@ import (
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
-
-func needsEngine(t *testing.T) {
-	if !broker.UsesEngine {
-		t.Skip("only the storage engine has these files")
-	}
-	t.Parallel()
-}
 
 func shortOpenWait(c *configs.Config) { c.Broker.OpenWait = time.Second }
 
@@ -91,7 +83,7 @@ func (w *deployment) mustDelete(offsets ...geo.Range) {
 
 // No reader meets these chunks. The second has no seal, and the first a deleted entry, which must not return.
 func TestScrubbedChunksAreRestoredFromAnotherRegion(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.fillAndSeal()
 	w.mustDelete(one(7))
@@ -111,7 +103,7 @@ func TestScrubbedChunksAreRestoredFromAnotherRegion(t *testing.T) {
 
 // Both regions have other damage in one sealed block, and the origin is down.
 func TestDamagedReplicasRepairEachOther(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newFilled(t)
 	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 200))
 	w.awaitSealed("eu-west", "ap-south")
@@ -125,7 +117,7 @@ func TestDamagedReplicasRepairEachOther(t *testing.T) {
 
 // The oldest entries that remain do not look trimmed, and wait for a region that has them.
 func TestDamagedFrontIsRestored(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, shortOpenWait, "us-east", "eu-west")
 	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 20))
 	w.mustDelete(one(20))
@@ -140,7 +132,7 @@ func TestDamagedFrontIsRestored(t *testing.T) {
 
 // The other region has forged an entry, and has no seal that would make it withhold the block.
 func TestRepairRefusesEntriesThatContradictTheSeal(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.fillAndSeal()
 	err := w.nodes["eu-west"].WithLinkPaused(t.Context(), orders, func() error {
@@ -155,7 +147,7 @@ func TestRepairRefusesEntriesThatContradictTheSeal(t *testing.T) {
 }
 
 func TestFollowerIsRepairedByItsPeers(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w, brokers := newCluster(t)
 	w.publishRange(brokers[0], "orders.created.1", 1, 10)
 	follower := brokers[0]
@@ -209,7 +201,7 @@ func (w *deployment) fillBucket(regions ...geo.Region) geo.CommitLog {
 }
 
 func TestCompactedLogsAreRestoredFromAnotherRegion(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	bucket := w.fillBucket("us-east", "eu-west")
 	control := geo.ControlLog("us-east")
@@ -235,7 +227,7 @@ func firstChunk(data string, id geo.CommitLog) (geo.Offset, error) {
 
 // A link must not take damage for compaction. The key is given up only when the other region has said that it lacks it too.
 func TestLostKeyIsReported(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, shortOpenWait, "us-east", "eu-west")
 	kv := w.bucket("conf", "us-east", "us-east", "eu-west")["us-east"]
 	w.stop("eu-west")
@@ -256,7 +248,7 @@ func TestLostKeyIsReported(t *testing.T) {
 
 // The node works without the records while their only other holder is down, and restarts when it has them again.
 func TestNodeRunsWithDamagedControlLog(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, shortOpenWait, "us-east", "eu-west")
 	w.fillBucket("us-east", "eu-west")
 	control := geo.ControlLog("us-east")
@@ -273,7 +265,7 @@ func TestNodeRunsWithDamagedControlLog(t *testing.T) {
 }
 
 func TestLostDeletionsAreFetchedAgain(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 20)
 	w.mustDelete(one(7))
@@ -289,7 +281,7 @@ func TestLostDeletionsAreFetchedAgain(t *testing.T) {
 }
 
 func TestLostLedgerRecordsAreReported(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, nil, "us-east")
 	journal := must.Get(w.storage("us-east").OpenJournal(t.Context(), "LEDGER", 100))(t)
 	must.Get(journal.Put(t.Context(), "key", []byte("record")))(t)
@@ -303,7 +295,7 @@ func TestLostLedgerRecordsAreReported(t *testing.T) {
 }
 
 func TestDamagedSealsAreWrittenAgain(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.fillAndSeal()
 	want := must.Get(w.storage("us-east").Seals(orders).Seals(t.Context(), 0, 1))(t)
@@ -321,7 +313,7 @@ func TestDamagedSealsAreWrittenAgain(t *testing.T) {
 }
 
 func TestShardWithoutItsFilesIsFetchedAgain(t *testing.T) {
-	needsEngine(t)
+	t.Parallel()
 	for name, files := range map[string][]string{"WAL": {"wal"}, "manifests": {"manifest", "manifest.spare"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
@@ -307,19 +306,12 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 // Unreadable entries are counted separately from those that move to the ledger.
 func TestRepairCountsUnreadableEntries(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, wholeLogs, "us-east", "eu-west") // otherwise the entry is repaired once the dry run has read it
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 900)
 	w.holds("eu-west", "ORDERS@us-east", 900)
 	w.forgeConflict("eu-west")
-	unreadable := "800"
-	if broker.UsesEngine { // an entry after the conflict is not repaired
-		unreadable = "701"
-		w.damage(orders, one(701), "eu-west")
-	} else {
-		w.stop("eu-west")
-		w.corrupt("eu-west", "message 799")
-		w.up("eu-west")
-	}
+	const unreadable = "701" // an entry after the conflict is not repaired
+	w.damage(orders, one(701), "eu-west")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
 	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	for _, op.DryRun = range []bool{true, false} {

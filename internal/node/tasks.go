@@ -101,9 +101,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.start(c.broadcast.Run)
 	g.start(c.leafs.Run)
 	g.start(func(ctx context.Context) { n.integrity.Run(ctx, n.restart.Request) })
-	if n.parts != nil {
-		g.start(func(ctx context.Context) { n.parts.Run(ctx, n.restart.Request) })
-	}
+	g.start(func(ctx context.Context) { n.parts.Run(ctx, n.restart.Request) })
 	g.start(reloads.follow)
 	g.start(n.agreement.Run)
 }
@@ -129,7 +127,7 @@ func (n *Node) newSupervisor() *supervisor {
 			c.recovery.SyncFences,
 			c.queues.WatchBrokers,
 			c.replicas.ReportEvents,
-			c.replicas.WatchBlocks,
+			c.replicas.WatchDamage,
 			c.groups.Run,
 			c.groups.Tombstones.Run,
 			c.groups.RecordCopyWindows,

@@ -5,19 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
-	"geomq/broker/server/datadir"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
-	"geomq/geo/entry"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -69,33 +65,10 @@ func (w *deployment) restartEast(whileStopped func()) {
 	w.up("us-east")
 }
 
-// corruptThird corrupts "message 2" at offset 3 in a running broker, and waits until no cache has it.
-func (w *deployment) corruptThird(name geo.Region, id geo.CommitLog) {
-	w.t.Helper()
-	if broker.UsesEngine {
-		w.damage(id, one(3), name)
-		return
-	}
-	files := must.Get(w.nodes[name].Broker().Blocks().Copy(id))(w.t)
-	must.NoError(w.t, must.Get(w.nodes[name].Broker().Lookup(w.t.Context(), id))(w.t).Flush(w.t.Context()))
-	w.corruptFile(name, id, "message 2")
-	testkit.Await(w.t, startTimeout, func(context.Context) error {
-		files.Evict(files.Extent().Range())
-		if _, readable := files.Entry(3); readable {
-			return errors.New("the entry is still cached")
-		}
-		return nil
-	})
-}
-
-// restartWithCorruptView restarts us-east with a corrupt entry in its view, which has that offset and text.
-func (w *deployment) restartWithCorruptView(offset geo.Offset, text string) {
-	if broker.UsesEngine {
-		w.damage(ordersView, one(offset), "us-east")
-		w.restartEast(func() {})
-		return
-	}
-	w.restartEast(func() { w.corruptFile("us-east", ordersView, text) })
+// restartWithCorruptView restarts us-east with a corrupt entry in its view.
+func (w *deployment) restartWithCorruptView(offset geo.Offset) {
+	w.lose(ordersView, offset, "us-east")
+	w.restartEast(func() {})
 }
 
 // An entry that the view's own files have lost is merged again, once, and merging continues after a restart.
@@ -105,18 +78,13 @@ func TestViewRestoresItsLostEntries(t *testing.T) {
 		damage func(*deployment)
 		want   string
 	}{
-		"missing":               {want: "0 1 3 4 2", damage: func(w *deployment) { w.lose(ordersView, 3, "us-east") }},
-		"newest":                {want: "0 1 2 3 4", damage: func(w *deployment) { w.lose(ordersView, 5, "us-east") }},
-		"corrupt at a start":    {want: "0 1 3 4 2", damage: func(w *deployment) { w.restartWithCorruptView(3, "message 2") }},
-		"oldest":                {want: "1 2 3 4 0", damage: func(w *deployment) { w.restartWithCorruptView(1, "message 0") }},
-		"corrupt while running": {want: "0 1 3 4 2", damage: func(w *deployment) { w.corruptThird("us-east", ordersView) }},
+		"missing":            {want: "0 1 3 4 2", damage: func(w *deployment) { w.lose(ordersView, 3, "us-east") }},
+		"newest":             {want: "0 1 2 3 4", damage: func(w *deployment) { w.lose(ordersView, 5, "us-east") }},
+		"corrupt at a start": {want: "0 1 3 4 2", damage: func(w *deployment) { w.restartWithCorruptView(3) }},
+		"oldest":             {want: "1 2 3 4 0", damage: func(w *deployment) { w.restartWithCorruptView(1) }},
 		"missing file": {want: "0 1 2 3 4", damage: func(w *deployment) {
-			file := filepath.Join(datadir.Stream(w.cfgs["us-east"].Data, ordersView.Stream()), "msgs", "1.blk")
 			w.restartEast(func() {
-				if broker.UsesEngine {
-					file = storetest.Find(w.t, w.cfgs["us-east"].Data, ordersView, 1)[0].Path
-				}
-				must.NoError(w.t, os.Remove(file))
+				must.NoError(w.t, os.Remove(storetest.Find(w.t, w.cfgs["us-east"].Data, ordersView, 1)[0].Path))
 			})
 		}},
 		"beside a pruned entry": {want: "0 3 4 2", damage: func(w *deployment) {
@@ -125,14 +93,10 @@ func TestViewRestoresItsLostEntries(t *testing.T) {
 		}},
 		"beside an entry that was never merged": {want: "0 3 4 2", damage: func(w *deployment) {
 			w.deleteAndPrune(2, 4)
-			if broker.UsesEngine {
-				must.NoError(w.t, w.nodes["us-east"].Broker().Remove(w.t.Context(), ordersView))
-			}
-			w.restartEast(func() {
-				must.NoError(w.t, os.RemoveAll(datadir.Stream(w.cfgs["us-east"].Data, ordersView.Stream())))
-			})
+			must.NoError(w.t, w.nodes["us-east"].Broker().Remove(w.t.Context(), ordersView))
+			w.restartEast(func() {})
 			w.wantInView("us-east", "0 2 3 4")
-			w.restartWithCorruptView(2, "message 2")
+			w.restartWithCorruptView(2)
 		}},
 		"restored entry": {want: "0 1 3 4 2", damage: func(w *deployment) {
 			w.lose(ordersView, 3, "us-east")
@@ -244,14 +208,7 @@ func TestViewRestoresLostEntryWithSeveralBrokers(t *testing.T) {
 			follower = brokers[1]
 		}
 		w.lose(ordersView, 3, follower)
-		var files interface {
-			Entry(geo.Offset) (entry.Entry, bool)
-		}
-		if broker.UsesEngine {
-			files = must.Get(w.storage(follower).Copy(ordersView))(t)
-		} else {
-			files = must.Get(w.nodes[follower].Broker().Blocks().Copy(ordersView))(t)
-		}
+		files := must.Get(w.storage(follower).Copy(ordersView))(t)
 		testkit.Await(t, startTimeout, func(context.Context) error {
 			if e, _ := files.Entry(3); string(e.Body) != "us-east 2" {
 				return fmt.Errorf("the follower has %q", e.Body)
@@ -320,7 +277,7 @@ func TestConsumersWaitForCorruptEntry(t *testing.T) {
 	w.publish(js, 5)
 	w.holds("eu-west", orders.Stream(), 5)
 	w.stop("eu-west")
-	w.corruptThird("us-east", orders)
+	w.lose(orders, 3, "us-east")
 	ordered := receive(t, must.Get(js.OrderedConsumer(t.Context(), "ORDERS", jetstream.OrderedConsumerConfig{}))(t))
 	durable := receive(t, must.Get(js.CreateConsumer(t.Context(), orders.Stream(), jetstream.ConsumerConfig{Durable: "reader"}))(t))
 	w.awaitLossCommand("us-east")

@@ -49,8 +49,6 @@ func (w *worker) Problem() string {
 		return fmt.Sprintf("its only copy is on broker %s, which is down: restart that broker", now.DownBroker)
 	case now.Err != nil:
 		return now.Err.Error()
-	case w.copy.RepairStatus() != "":
-		return w.copy.RepairStatus()
 	case now.Recovery != nil && now.Recovery.Text != "":
 		return now.Recovery.Text
 	case now.Fenced != "":

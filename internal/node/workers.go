@@ -228,10 +228,3 @@ func (s *workerSet) Pause(ctx context.Context, log *logs.Log, change func(contex
 	}
 	return errDropped(log.ID)
 }
-
-func (s *workerSet) RepairStatus(log *logs.Log) string {
-	if w := s.of(log.ID); w != nil {
-		return w.copy.RepairStatus()
-	}
-	return ""
-}

@@ -17,7 +17,7 @@ func TestAccessorsTolerateDroppedWorker(t *testing.T) {
 
 	workers.Lead(t.Context(), log)
 	workers.Copy(t.Context(), log)
-	if workers.LagLimiterOf(log.ID) != nil || workers.RepairStatus(log) != "" {
+	if workers.LagLimiterOf(log.ID) != nil {
 		t.Error("a dropped worker has a lag limiter or a repair")
 	}
 	if !workers.Former(log) || workers.Problem(log.ID) == "" {

@@ -15,7 +15,39 @@ import (
 
 var errNotLeader = errors.New("no other broker has sent them, and the log's leader asks the other holders")
 
-// copyRepair is one attempt to repair this broker's copy of a log. It implements fetchTarget.
+// RepairMissing restores the missing entries of this broker's copy of a log, from the other brokers of its cluster and then from
+// holders. It returns nil if none is left.
+func (mgr *Manager) RepairMissing(ctx context.Context, id geo.CommitLog, holders []geo.Region) error {
+	c := mgr.Workers.CopyOf(id)
+	if c == nil || id.Compacted() {
+		return nil
+	}
+	return c.repairEntries(ctx, holders, nil).err
+}
+
+// RepairDamage is like RepairMissing with all holders, and first reads the suspect offsets from the disk.
+func (mgr *Manager) RepairDamage(ctx context.Context, id geo.CommitLog, suspect geo.Ranges) error {
+	c := mgr.Workers.CopyOf(id)
+	if c == nil || id.Compacted() {
+		return nil
+	}
+	return c.repairEntries(ctx, c.repairHolders(), suspect).err
+}
+
+// repairHolders returns all holders outside this broker's cluster. A master also has its slaves.
+func (c *Copy) repairHolders() (holders []geo.Region) {
+	if cfg := c.manager.Config; c.IsOwn() && c.IsOrigin() {
+		for _, node := range cfg.Broker.Nodes {
+			if node != cfg.Node {
+				holders = append(holders, geo.Region(node))
+			}
+		}
+		return append(holders, c.OtherRegions()...)
+	}
+	return c.holders()
+}
+
+// copyRepair is one attempt to repair this broker's copy of a log.
 type copyRepair struct {
 	*Copy
 	held   logs.Stored
@@ -38,8 +70,8 @@ func (c *Copy) newCopyRepair(ctx context.Context) (*copyRepair, error) {
 
 // repairEntries restores the entries that this broker's copy is missing. It first reads the suspect offsets from the disk.
 func (c *Copy) repairEntries(ctx context.Context, holders []geo.Region, suspect geo.Ranges) repairResult {
-	c.blocks.running.Lock()
-	defer c.blocks.running.Unlock()
+	c.repairs.running.Lock()
+	defer c.repairs.running.Unlock()
 	r, err := c.newCopyRepair(ctx)
 	if err != nil {
 		return repairResult{err: err}
@@ -57,7 +89,7 @@ func (c *Copy) repairEntries(ctx context.Context, holders []geo.Region, suspect 
 	if len(result.left) == 0 && r.leads() {
 		c.Update(func(s *logs.State) { s.Incomplete = "" })
 	}
-	c.recordBlocks(result)
+	c.recordResult(result)
 	return result
 }
 
@@ -69,9 +101,9 @@ func (r *copyRepair) run(ctx context.Context, holders []geo.Region) (result repa
 	if err != nil || len(missing) == 0 {
 		return result, err
 	}
-	f := blockFetch{copy: r.Copy, target: r, damaged: missing}
+	f := entryFetch{repair: r, damaged: missing}
 	if r.leads() {
-		f.restoreFrom(ctx, f.holders(ctx, holders))
+		f.run(ctx, holders)
 	} else {
 		f.note(errNotLeader)
 	}
@@ -86,7 +118,7 @@ func (r *copyRepair) run(ctx context.Context, holders []geo.Region) (result repa
 		return result, err
 	}
 	result.remedy = chooseRemedy(damageFacts{
-		missing: result.left, front: geo.Range{First: 1}, holders: f.states, failed: len(f.problems) > 0 || r.ID.Compacted(), corrupt: len(r.files.Damaged()) > 0,
+		missing: result.left, holders: f.states, failed: len(f.problems) > 0 || r.ID.Compacted(), corrupt: len(r.files.Damaged()) > 0,
 		soleWriter: r.IsOrigin() && r.Opened() && !r.manager.Broker.Store().Replicated(r.ID) && !r.manager.Role.HasStandbys(),
 	})
 	result.err = fmt.Errorf("offsets %s of %s are missing or corrupt in %s, and could not be restored: %w", result.left.Brief(), r.ID, r.holderName(), f.problem())
@@ -116,7 +148,7 @@ func (r *copyRepair) missing(ctx context.Context) (geo.Ranges, error) {
 
 // dropUnavailable removes the damage of a compacted log that no holder can repair. Nothing shows which of its offsets had entries. Where
 // a holder has sent all that it has, compaction has removed the others. The rest is lost once all holders and brokers have answered.
-func (r *copyRepair) dropUnavailable(ctx context.Context, f *blockFetch) error {
+func (r *copyRepair) dropUnavailable(ctx context.Context, f *entryFetch) error {
 	store := r.manager.Broker.Store()
 	if err := store.Discard(ctx, r.ID, geo.Common(r.files.Damaged(), f.complete)); err != nil || len(f.problems) > 0 {
 		return err
@@ -139,13 +171,7 @@ func (r *copyRepair) dropUnavailable(ctx context.Context, f *blockFetch) error {
 	return nil
 }
 
-// Extent implements fetchTarget.
-func (r *copyRepair) Extent() geo.Extent { return r.extent }
-
-// Entry implements fetchTarget.
-func (r *copyRepair) Entry(offset geo.Offset) (entry.Entry, bool) { return r.files.Entry(offset) }
-
-// store implements fetchTarget.
+// store puts entries of another holder in place.
 func (r *copyRepair) store(ctx context.Context, entries []entry.Entry) error {
 	if err := r.verify(ctx, entries); err != nil {
 		return err
@@ -187,17 +213,6 @@ func (r *copyRepair) verify(ctx context.Context, entries []entry.Entry) error {
 	return nil
 }
 
-// reportRestored records that entries have been restored from some sources.
-func (c *Copy) reportRestored(restored geo.Ranges, sources string) {
-	n := restored.Len()
-	text := fmt.Sprintf("%s of %s, missing or corrupt in %s, %s restored from %s: %s", geo.Entries(n), c.ID, c.holderName(), geo.Are(n), sources, restored.Offsets())
-	c.Logger.Warn("damaged block files were repaired", "what", text)
-	c.recordRepaired(text, restored)
-	if scrubber := c.lastScrubber(); scrubber != nil {
-		scrubber.Recheck()
-	}
-}
-
 // sealRepairer implements scrub.Repairer.
 type sealRepairer struct{ *Copy }
 
@@ -205,12 +220,12 @@ type sealRepairer struct{ *Copy }
 func (sealRepairer) Evict(geo.Range) {}
 
 func (c sealRepairer) Repair(ctx context.Context, r geo.Range) bool {
-	return len(c.repairEntries(ctx, c.blockHolders(), geo.Ranges{r}).restored) > 0 // it reports what is left
+	return len(c.repairEntries(ctx, c.repairHolders(), geo.Ranges{r}).restored) > 0 // it reports what is left
 }
 
 func (c sealRepairer) Replace(ctx context.Context, entries []entry.Entry) bool {
-	c.blocks.running.Lock()
-	defer c.blocks.running.Unlock()
+	c.repairs.running.Lock()
+	defer c.repairs.running.Unlock()
 	held, err := c.Lookup(ctx)
 	if err == nil {
 		err = held.Restore(ctx, entries, true)
@@ -221,9 +236,4 @@ func (c sealRepairer) Replace(ctx context.Context, entries []entry.Entry) bool {
 	}
 	c.reportReplaced(entries)
 	return true
-}
-
-func (c *Copy) reportReplaced(entries []entry.Entry) {
-	restored, n := logs.OffsetsOf(entries), len(entries)
-	c.recordRepaired(fmt.Sprintf("%s of %s did not match the seal in %s, and %s restored: %s", geo.Entries(n), c.ID, c.holderName(), geo.Are(n), restored.Offsets()), restored)
 }

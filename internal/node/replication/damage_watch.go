@@ -17,10 +17,13 @@ const (
 	damagePollInterval = time.Second
 	// maxRepairs limits the repairs in progress, each of which buffers entries.
 	maxRepairs = 4
+	// The backoff between attempts to repair a copy grows from minRepairBackoff to maxRepairBackoff.
+	minRepairBackoff = 500 * time.Millisecond
+	maxRepairBackoff = 30 * time.Second
 )
 
-// watchDamage repairs this broker's copies until ctx is cancelled.
-func (mgr *Manager) watchDamage(ctx context.Context) {
+// WatchDamage repairs this broker's copies, also those that it does not lead, until ctx is cancelled.
+func (mgr *Manager) WatchDamage(ctx context.Context) {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
 	slots := make(chan struct{}, maxRepairs)
@@ -30,7 +33,7 @@ func (mgr *Manager) watchDamage(ctx context.Context) {
 		for _, c := range mgr.Workers.Copies() {
 			w := before[c]
 			if w == nil {
-				w = &damageWatch{copy: c, backoff: sys.Backoff{Min: minRepairBackoff, Max: idleRepairBackoff}}
+				w = &damageWatch{copy: c, backoff: sys.Backoff{Min: minRepairBackoff, Max: maxRepairBackoff}}
 			}
 			watches[c] = w
 			files, err := mgr.Broker.Store().Copy(c.ID)
@@ -85,7 +88,7 @@ func (w *damageWatch) due(files *logstore.Copy) bool {
 	if !w.retry.IsZero() {
 		return changed || !time.Now().Before(w.retry)
 	}
-	return changed || suspect || w.unclean() || w.copy.blocks.lastResult().err != nil
+	return changed || suspect || w.unclean() || w.copy.repairs.lastResult().err != nil
 }
 
 func (w *damageWatch) repair(ctx context.Context) {
@@ -94,13 +97,13 @@ func (w *damageWatch) repair(ctx context.Context) {
 		c.Task("repeat the deletions of a replica").Report(ctx, c.repeatDeletions(ctx))
 	}
 	// Other brokers usually repair damage at once, and a replica removes an entry just before it records the deletion.
-	if w.retry.IsZero() && c.blocks.lastResult().err == nil {
+	if w.retry.IsZero() && c.repairs.lastResult().err == nil {
 		if c.mayMissEntries(ctx) {
 			w.retry = time.Now()
 		}
 		return
 	}
-	if c.repairEntries(ctx, c.blockHolders(), nil).err != nil {
+	if c.repairEntries(ctx, c.repairHolders(), nil).err != nil {
 		w.retry = time.Now().Add(w.backoff.Next())
 		return
 	}

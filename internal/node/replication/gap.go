@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"geomq/geo"
 	"geomq/geo/control"
@@ -12,6 +13,7 @@ import (
 	"geomq/internal/node/service/lifecycle"
 	"geomq/internal/node/service/logs"
 	"geomq/mirror"
+	"geomq/mirror/verify"
 )
 
 // AcceptGap handles an api.AcceptGapRequest. It refuses offsets that a reachable region has, or that have not been
@@ -121,4 +123,42 @@ func describeHolders(without, unreachable []geo.Region) string {
 		parts = append(parts, geo.Names(unreachable)+" did not answer and may have them")
 	}
 	return strings.Join(parts, "; ")
+}
+
+// queryTimeout limits a query for the entries that one region has.
+const queryTimeout = 20 * time.Second
+
+// has returns the parts of ranges in which a region has entries.
+func (c *Copy) has(ctx context.Context, region geo.Region, ranges geo.Ranges) (has geo.Ranges, extent geo.Extent, err error) {
+	ctx, cancel := context.WithTimeout(ctx, queryTimeout)
+	defer cancel()
+	client, err := c.manager.Peers.Holder(ctx, region)
+	if err != nil {
+		return nil, extent, err
+	}
+	defer client.Close()
+	holder := client.Holder(region)
+	if extent, err = holder.Extent(ctx, c.ID); err != nil {
+		return nil, extent, err
+	}
+	for _, r := range ranges {
+		r = r.Intersect(extent.Range())
+		if r.Len() == 0 {
+			continue
+		}
+		step := uint64(geo.BlockSize)
+		if r.Len() <= geo.BlockSize {
+			step = 1
+		}
+		err := holder.Digests(ctx, c.ID, r, step, func(s verify.Stretch) error {
+			if s.Entries > 0 {
+				has = has.Add(s.Range)
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, extent, err
+		}
+	}
+	return has, extent, nil
 }

@@ -17,7 +17,7 @@ import (
 )
 
 // pull runs the log's link and applies deletions while it is stopped, as long as no operation works on the copy.
-func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
+func (c *Copy) pull(ctx context.Context) {
 	c.manager.Tuning.AwaitOverrides(ctx, c.ID)
 	for ctx.Err() == nil {
 		requested := c.pauseRequested() // read before the pause, so that no request is missed
@@ -30,7 +30,7 @@ func (c *Copy) pull(ctx context.Context, repair *autoRepair) {
 			polling.Go(func() { c.pollDeletions(ctx) })
 			polling.Go(func() { c.runLocalRetention(ctx) })
 			slaves := &slaveHolders{copy: c}
-			for ctx.Err() == nil && repair.await(ctx, requested) && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
+			for ctx.Err() == nil && c.awaitSpace(ctx) && c.Tuner().Await(ctx) {
 				c.runLink(ctx, slaves)
 			}
 		})

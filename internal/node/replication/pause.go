@@ -114,11 +114,8 @@ func ofScrub(p *pause) chan struct{} { return p.scrub }
 // link may run.
 func (c *Copy) WaitReason() (why, cause string, since time.Time) {
 	c.mu.Lock()
-	pause, status := c.pause, c.repairStatus
+	pause := c.pause
 	c.mu.Unlock()
-	if status.text != "" && (status.holds || pause != nil) {
-		return status.text, "", status.since
-	}
 	if pause != nil {
 		return "paused until a running operation completes", "", pause.since
 	}

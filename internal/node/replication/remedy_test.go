@@ -12,28 +12,19 @@ func TestChooseRemedy(t *testing.T) {
 	holder := func(first, last geo.Offset, missing geo.Ranges) []mirror.HolderState {
 		return []mirror.HolderState{{Exists: true, Extent: geo.Extent{First: first, Last: last}, Lacking: missing}}
 	}
-	noFront := geo.Range{First: 1}
 	for name, c := range map[string]struct {
 		facts damageFacts
 		want  remedy
 	}{
 		"nothing is missing":             {damageFacts{failed: true}, remedyNone},
-		"the files have no room":         {damageFacts{missing: hole, notInPlace: true, failed: true}, remedyRebuild},
-		"a holder does not respond":      {damageFacts{missing: hole, front: hole[0], failed: true, corrupt: true, soleWriter: true}, remedyRetry},
+		"a holder does not respond":      {damageFacts{missing: hole, failed: true, corrupt: true, soleWriter: true}, remedyRetry},
 		"a holder has some":              {damageFacts{missing: hole, holders: holder(1, 12, nil), corrupt: true, soleWriter: true}, remedyRetry},
-		"there is no other holder":       {damageFacts{missing: hole, front: hole[0], corrupt: true, soleWriter: true}, remedyOperator},
-		"all have trimmed the front":     {damageFacts{missing: hole, front: hole[0], holders: holder(20, 50, nil)}, remedyTrim},
-		"a single region has expired it": {damageFacts{missing: hole, front: hole[0], expired: true}, remedyTrim},
-		"a holder has an expired front":  {damageFacts{missing: hole, front: hole[0], expired: true, holders: holder(1, 50, nil)}, remedyRetry},
-		"all have lost the front":        {damageFacts{missing: hole, front: hole[0], holders: holder(1, 50, hole)}, remedyOperator},
+		"there is no other holder":       {damageFacts{missing: hole, corrupt: true, soleWriter: true}, remedyOperator},
 		"all have the same hole":         {damageFacts{missing: hole, holders: holder(1, 50, hole), corrupt: true, soleWriter: true}, remedyOperator},
 		"corrupt before replication":     {damageFacts{missing: hole, holders: holder(1, 9, nil), corrupt: true, soleWriter: true}, remedyWriteOff},
 		"removed before replication":     {damageFacts{missing: hole, holders: holder(1, 9, nil), soleWriter: true}, remedyOperator},
 		"a replica that is ahead of all": {damageFacts{missing: hole, holders: holder(1, 9, nil), corrupt: true}, remedyOperator},
 	} {
-		if c.facts.front.Last == 0 {
-			c.facts.front = noFront
-		}
 		if got := chooseRemedy(c.facts); got != c.want {
 			t.Errorf("%s: the remedy is %d, want %d", name, got, c.want)
 		}

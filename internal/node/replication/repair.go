@@ -86,9 +86,6 @@ type repair struct {
 	// orphaned are the offsets that the other holder's epochs exclude. Any other entry in only may be corrupt, deleted at the
 	// origin or never acknowledged, so it waits in the ledger for an operator.
 	orphaned geo.Ranges
-
-	because   string                      // the reason for an automatic repair
-	checkSafe func(context.Context) error // optional check after the comparison
 }
 
 func (r *repair) text(dry bool) string {
@@ -98,9 +95,6 @@ func (r *repair) text(dry bool) string {
 	}
 	text := fmt.Sprintf("the replica of %s in %s %s rebuilt from %s: %d entries are the same there, %d that only this region has %s kept in its ledger (geomq ledger ls)",
 		r.copy.ID, r.copy.owner(), is, r.from, r.same, r.lost.Len(), are)
-	if r.because != "" {
-		text = r.because + ": " + text
-	}
 	if n := r.unread.Len(); n > 0 {
 		text += fmt.Sprintf(", and %d can't be read here: offsets %s are fetched from other holders if they have them, and are lost otherwise", n, r.unread[:min(len(r.unread), 5)].List())
 		if len(r.unread) > 5 {
@@ -350,11 +344,6 @@ func (r *repair) run(ctx context.Context, s lifecycle.Steps) error {
 	}
 	if err := r.compare(ctx); err != nil { // the link may have appended more since
 		return err
-	}
-	if r.checkSafe != nil {
-		if err := r.checkSafe(ctx); err != nil {
-			return err
-		}
 	}
 	err := s.Do(ctx, saveStep, r.lost.Len(), r.note(), func(ctx context.Context, done func(uint64)) error {
 		reason := fmt.Sprintf("only region %s had it when its replica was repaired from %s", r.copy.owner(), r.from)

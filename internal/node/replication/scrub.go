@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
@@ -127,20 +126,7 @@ func (c *Copy) Scrub(ctx context.Context) {
 
 // scrubOne runs one Scrubber.
 func (c *Copy) scrubOne(ctx context.Context) {
-	if broker.UsesEngine {
-		c.runScrubber(ctx, nil, sealRepairer{c})
-		return
-	}
-	var overlay *scrub.Overlay
-	opened := c.Task("load the patches of a log").Retry(ctx, scrubPollInterval, func() (err error) {
-		overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID))
-		return err
-	})
-	if !opened {
-		return
-	}
-	c.Store.Overlays.Put(c.ID, overlay)
-	c.runScrubber(ctx, overlay, c)
+	c.runScrubber(ctx, nil, sealRepairer{c})
 }
 
 func (c *Copy) runScrubber(ctx context.Context, overlay *scrub.Overlay, repairer scrub.Repairer) {
@@ -187,7 +173,7 @@ func (c *Copy) lastScrubber() *scrub.Scrubber {
 
 // ShowScrub adds the scrubber's findings, and damage that could not be repaired, to log.
 func (c *Copy) ShowScrub(log *api.Log) {
-	c.showBlocks(log)
+	log.Lacking = geo.Union(log.Lacking, c.repairs.lastResult().left)
 	scrubber := c.lastScrubber()
 	if scrubber == nil {
 		return

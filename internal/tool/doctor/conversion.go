@@ -4,15 +4,11 @@ import (
 	"errors"
 	"io/fs"
 
-	"geomq/broker"
 	"geomq/broker/upgrade"
 )
 
 // conversion reports a data directory that the next start will convert, or cannot use.
 func (chk *checker) conversion() {
-	if !broker.UsesEngine {
-		return
-	}
 	data := chk.Node.Data
 	pending, err := upgrade.Pending(data)
 	switch {

@@ -34,9 +34,6 @@ func (r replicas) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, e
 
 // Create implements mirror.Replicas.
 func (r replicas) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	if err := r.Recovery.Creatable(id); err != nil {
-		return nil, err
-	}
 	cfg, err := r.log.Deps.Workers.OriginConfig(r.log.Log)
 	if err != nil {
 		return nil, err
@@ -56,7 +53,7 @@ func (r replicas) ready(ctx context.Context, held logs.Stored) (mirror.Replica, 
 	if err := held.BeginRestore(ctx, maxOffset); err != nil {
 		return nil, err
 	}
-	return replica{held, r.log.election}, held.RemoveFillers(ctx)
+	return replica{held, r.log.election}, nil
 }
 
 // replica rejects entries from masters that this node has promised not to follow.

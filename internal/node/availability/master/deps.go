@@ -43,8 +43,6 @@ type Workers interface {
 	Copy(ctx context.Context, log *logs.Log)
 	// Pause runs change while the copy's link is paused.
 	Pause(ctx context.Context, log *logs.Log, change func(context.Context) error) error
-	// RepairStatus describes the repair of a copy that is in progress, or returns "".
-	RepairStatus(log *logs.Log) string
 }
 
 // Queues provides the queue layouts of logs.

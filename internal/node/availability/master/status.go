@@ -134,36 +134,29 @@ func (l *ownLog) copy(master string, last geo.Offset) api.Copy {
 	if last := masterEnd(&s); last > s.Applied {
 		c.Diff = uint64(last - s.Applied)
 	}
-	c.InSync = l.Deps.Workers.RepairStatus(l.Log) == "" && s.State == mirror.StateStreaming && s.Origin && s.Fresh && c.Diff == 0
+	c.InSync = s.State == mirror.StateStreaming && s.Origin && s.Fresh && c.Diff == 0
 	return c
 }
 
-// Copies reports this slave's copies that are being rebuilt or have halted.
+// Copies reports this slave's copies that have halted.
 func (m *Member) Copies() (all []api.Problem) {
 	for _, l := range m.all() {
 		if l.IsOrigin() {
 			continue
 		}
-		if t := m.copyProblem(l.ID, l.Link.Status(), m.Workers.RepairStatus(l.Log)); t.Text != "" {
-			all = append(all, t)
+		if link := l.Link.Status(); link.State == mirror.StateHalted {
+			all = append(all, m.haltedProblem(l.ID, link.Reason))
 		}
 	}
 	return all
 }
 
-// copyProblem returns a copy's problem, with an empty text if there is none. A halted copy is critical: it needs an
-// operator, and newer entries are lost if the master fails meanwhile.
-func (m *Member) copyProblem(id geo.CommitLog, link mirror.LinkStatus, mending string) api.Problem {
-	t := api.Problem{Kind: api.ProblemLog, Region: m.Config.Region, Log: id.Stream(), Node: m.Config.Node, Text: mending}
-	if link.State != mirror.StateHalted {
-		return t
-	}
-	t.Kind, t.Grave = api.ProblemLink, true
-	if t.Text == "" {
-		t.Text = fmt.Sprintf("the copy of %s on its slave %s has halted: %s; fix the cause, or start %s with an empty data directory to copy everything again (keep the old one)",
-			id, t.Node, link.Reason, t.Node)
-	}
-	return t
+// haltedProblem describes a halted copy. That is critical: it needs an operator, and newer entries are lost if the master fails meanwhile.
+func (m *Member) haltedProblem(id geo.CommitLog, reason string) api.Problem {
+	node := m.Config.Node
+	text := fmt.Sprintf("the copy of %s on its slave %s has halted: %s; fix the cause, or start %s with an empty data directory to copy everything again (keep the old one)",
+		id, node, reason, node)
+	return api.Problem{Kind: api.ProblemLink, Grave: true, Region: m.Config.Region, Log: id.Stream(), Node: node, Text: text}
 }
 
 // masterEnd returns the master's last known offset. Another source that the slave currently uses may lag.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/node/service/logs"
@@ -24,7 +24,7 @@ type holeCache struct {
 // inspection distinguishes the pruned entries and skipped offsets of this broker's copy of a view from lost entries.
 type inspection struct {
 	view    logs.Stored
-	files   ownCopy
+	files   *logstore.Copy
 	cache   *holeCache
 	created time.Time
 	sources map[geo.CommitLog]absences
@@ -49,7 +49,7 @@ func (m *Manager) newInspection(ctx context.Context, id geo.CommitLog) (*inspect
 	if in.view, err = m.Store.Lookup(ctx, id); err != nil {
 		return nil, err
 	}
-	if in.files, err = m.ownCopy(id); err != nil {
+	if in.files, err = m.Broker.Store().Copy(id); err != nil {
 		return nil, err
 	}
 	if in.created, err = in.view.Created(ctx); err != nil {
@@ -193,7 +193,7 @@ func (in *inspection) examine(ctx context.Context, hole geo.Range, before string
 		}
 	}
 	switch {
-	case removed >= n && (remaining == 0 || !in.files.corruptIn(hole)):
+	case removed >= n && (remaining == 0 || len(in.files.Damaged().Intersect(hole)) == 0):
 		return true, nil
 	case hole.Len() >= skipMargin: // merge positions may go backwards within the hole
 		in.losses = append(in.losses, loss{offsets: hole})
@@ -232,11 +232,14 @@ func (m *Manager) inspect(ctx context.Context, id geo.CommitLog) (*inspection, e
 	if err != nil {
 		return nil, err
 	}
-	if err := in.files.prepare(ctx); err != nil {
-		return nil, err
-	}
-	if err := in.run(ctx); err != nil || !broker.UsesEngine {
+	in.files.AwaitPeers(ctx) // the other brokers restore entries at their own offsets
+	if err := in.run(ctx); err != nil {
 		return in, err
 	}
-	return in, in.files.settle(ctx, in.explain(nil)) // a damaged chunk may have had only holes
+	return in, in.settle(ctx, in.explain(nil)) // a damaged chunk may have had only holes
+}
+
+// settle records that some holes need no repair.
+func (in *inspection) settle(ctx context.Context, holes geo.Ranges) error {
+	return in.view.Store.Broker.Store().Discard(ctx, in.files.ID, geo.Common(in.files.Damaged(), holes))
 }

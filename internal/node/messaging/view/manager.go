@@ -17,7 +17,6 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
-	"geomq/internal/node/service/scrub"
 	"geomq/internal/sys"
 	"geomq/mirror"
 )
@@ -25,8 +24,6 @@ import (
 // Deps are the dependencies of a Manager.
 type Deps struct {
 	*service.Shared
-	// ScrubLimiter is nil if scrubbing is off.
-	ScrubLimiter *scrub.RateLimiter
 	// NewLog creates the handle of a merged view.
 	NewLog func(id geo.CommitLog, log configs.Log) *logs.Log
 }
@@ -128,11 +125,6 @@ func (m *Manager) checkpointFile(id geo.CommitLog) string {
 func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	id := viewOf(log.Name)
 	view := m.NewLog(id, log)
-	var scrubber sync.WaitGroup
-	defer scrubber.Wait()
-	if !broker.UsesEngine {
-		scrubber.Go(func() { m.scrub(ctx, id) })
-	}
 	may := func() bool {
 		hasSpace, _ := m.Disk.CanReplicate()
 		return hasSpace && m.Role.Writes(ctx, view)
@@ -234,7 +226,7 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			return held.SetMerged(ctx, text)
 		},
 		TailSafe: func() bool {
-			if broker.UsesEngine && m.Broker.Store().Unclean(id) {
+			if m.Broker.Store().Unclean(id) {
 				return false
 			}
 			if m.Role.SharesStreams() {
@@ -245,10 +237,8 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 		},
 		Ceiling: func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
 		Settle: func(ctx context.Context) error {
-			if broker.UsesEngine {
-				if err := m.Broker.Store().Recovered(ctx, id); err != nil {
-					return err
-				}
+			if err := m.Broker.Store().Recovered(ctx, id); err != nil {
+				return err
 			}
 			return of.DataDir.Marker.Settle(id.Stream())
 		},

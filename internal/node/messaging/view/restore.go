@@ -142,7 +142,7 @@ func (in *inspection) accept(ctx context.Context) (holes geo.Ranges, _ error) {
 	if err := in.view.SetGaps(ctx, geo.Union(in.accepted, holes)); err != nil {
 		return nil, err
 	}
-	return holes, in.files.settle(ctx, holes)
+	return holes, in.settle(ctx, holes)
 }
 
 // unmerged returns the offsets of each log that the losses may have come from, and that no entry of the view has. Those beyond the

@@ -99,11 +99,6 @@ func files(cfg configs.Config) (map[string][]byte, error) {
 // SavedStream implements api.DescribeStream.
 func (s Saver) SavedStream(ctx context.Context, team, stream string) (saved.Stream, error) {
 	found, err := s.Broker.Archives().Stream(ctx, team, stream)
-	if id, isLog := found.Log(); isLog {
-		if files, err := s.Broker.Blocks().Copy(id); err == nil { // otherwise no loss is detected either
-			found.LostFront = found.LostFront.Add(files.Front())
-		}
-	}
 	return found, mapError(err)
 }
 

@@ -214,22 +214,7 @@ func (svc *Service) prepare(ctx context.Context, s lifecycle.Steps, log *logs.Lo
 			Kind: lifecycle.LogDelete, Stream: log, Offsets: geo.Deleted(planned), Damage: damage, AcceptLoss: d.acceptLoss,
 		})
 	}
-	if err == nil && len(planned) > 0 && !s.Dry {
-		err = svc.prepareFiles(log.ID, geo.Minus(holes, geo.Deleted(planned)), geo.Deleted(planned))
-	}
 	return planned, unknown, err
-}
-
-// prepareFiles keeps the holes of this broker's copy from looking trimmed once the entries before them are deleted.
-func (svc *Service) prepareFiles(id geo.CommitLog, holes, deleted geo.Ranges) error {
-	if broker.UsesEngine { // it never trims damage
-		return nil
-	}
-	files, err := svc.Broker.Blocks().Copy(id)
-	if err != nil || id.Compacted() {
-		return nil // this broker has no copy, or holes are normal
-	}
-	return files.PrepareDeletion(holes, deleted)
 }
 
 // eraseTimeout limits the removal of one block's entries. If it passes, the next operation or the log's recovery removes

@@ -67,7 +67,7 @@ func (d *deletion) matches(e *entry.Entry) bool {
 // search returns the offsets of extent whose subjects may match topic, and those of corrupt entries that may match too.
 func search(ctx context.Context, s lifecycle.Steps, b *broker.Broker, held logs.Stored, topic geo.Topic, extent geo.Range) (found, unknown geo.Ranges, err error) {
 	// The subject index of a follower may lack entries. Only a retired log is purged there, by reading all of it.
-	files, err := searchableCopy(b, held.ID())
+	files, err := b.Store().Copy(held.ID())
 	if err != nil || !held.Leads() {
 		return geo.Ranges{extent}, nil, nil
 	}
@@ -85,18 +85,6 @@ func search(ctx context.Context, s lifecycle.Steps, b *broker.Broker, held logs.
 		found, unknown = geo.Union(found, some), geo.Union(unknown, corrupt)
 	}
 	return found.Intersect(extent), unknown, nil
-}
-
-// searchable is this broker's copy of a log.
-type searchable interface {
-	Search(topic geo.Topic, progress func(geo.Offset) error) (found, corrupt geo.Ranges, err error)
-}
-
-func searchableCopy(b *broker.Broker, id geo.CommitLog) (searchable, error) {
-	if broker.UsesEngine {
-		return b.Store().Copy(id)
-	}
-	return b.Blocks().Copy(id)
 }
 
 // withDamage adds the damage in r that has no recorded reason. Reading the selected entries may have revealed it.

@@ -301,13 +301,6 @@ func (c *purgedCopy) removeEntries(ctx context.Context, held logs.Stored, extent
 	if len(offsets) == 0 {
 		return nil
 	}
-	holes, err := held.Unexplained(ctx)
-	if err != nil {
-		return err
-	}
-	if err := c.svc.prepareFiles(c.log.ID, holes, offsets); err != nil {
-		return err
-	}
 	if err := held.EraseDeleted(ctx); err != nil {
 		return err
 	}

@@ -43,15 +43,7 @@ func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), explainDoubt(who))
-}
-
-// explainDoubt explains a result of Doubt.
-func explainDoubt(who string) string {
-	if broker.UsesEngine {
-		return "most copies of " + who + " were lost or restored"
-	}
-	return who + " and others started after a power failure or a restore"
+	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), "most copies of "+who+" were lost or restored")
 }
 
 // MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it

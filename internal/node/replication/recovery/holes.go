@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/blocks"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
@@ -163,10 +162,7 @@ func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.
 		return nil, err
 	}
 	l, began := rec.origin, time.Now()
-	failed := l.manager.Blocks.RepairBlocks(ctx, l.ID, step.From)
-	if errors.Is(failed, blocks.ErrNotInPlace) {
-		return rec.rebuild(ctx, step)
-	}
+	failed := l.manager.Repairer.RepairMissing(ctx, l.ID, step.From)
 	missing, err := rec.held.Unavailable(ctx)
 	if err != nil {
 		return nil, err

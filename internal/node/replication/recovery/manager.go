@@ -17,11 +17,10 @@ type Deps struct {
 	Workers       Workers
 	Regions       Regions
 	Queues        Queues
-	Blocks        Blocks
+	Repairer      Repairer
 	Limits        Limits
 	Purges        Purges
 	Confirmations Confirmations
-	Unloaded      Unloaded
 
 	// Link builds the configuration of a link that pulls a log from holders.
 	Link func(log geo.CommitLog, holders []geo.Region) mirror.LinkConfig
@@ -34,10 +33,10 @@ type Workers interface {
 	OriginConfig(*logs.Log) (streams.LogConfig, error)
 }
 
-// Blocks restores the entries that are missing in the middle of this broker's copy of a log, from the other brokers of its
-// cluster and then from holders. The error wraps blocks.ErrNotInPlace if the whole log must be fetched again.
-type Blocks interface {
-	RepairBlocks(ctx context.Context, log geo.CommitLog, holders []geo.Region) error
+// Repairer restores the entries that are missing in the middle of this broker's copy of a log, from the other brokers of its
+// cluster and then from holders.
+type Repairer interface {
+	RepairMissing(ctx context.Context, log geo.CommitLog, holders []geo.Region) error
 }
 
 // Limits delays a transfer until the operator's rate limits are known.

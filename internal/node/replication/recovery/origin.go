@@ -72,9 +72,6 @@ func (origin *Origin) Open(ctx context.Context) bool {
 		origin.fail(origin.manager.Broker.Gate().HoldReads(origin.ID.Stream()))
 	}
 	defer origin.releaseReads()
-	if !origin.awaitLoadable(ctx) {
-		return false
-	}
 	fresh, ok := origin.missing(ctx)
 	home := ""
 	if ok && fresh {

@@ -115,13 +115,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		}
 		if rec.origin.manager.Role.SharesStreams() {
 			rec.showStep("waits for the other brokers to send the entries that this one is missing")
-			// The other copies are about to be replaced, and may have entries that this one is missing. Recovery handles
-			// whatever is left.
-			_ = rec.origin.manager.Blocks.RepairBlocks(ctx, rec.origin.ID, nil)
-			rec.showStep("waits for the other brokers to replace their copies")
-		}
-		if err := rec.held.RenewCopies(ctx); err != nil {
-			return err
+			_ = rec.origin.manager.Repairer.RepairMissing(ctx, rec.origin.ID, nil) // the survey finds whatever is left
 		}
 		rec.reserveQueryTime()
 	}

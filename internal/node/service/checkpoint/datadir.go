@@ -93,28 +93,6 @@ func (d *DataDir) MarkTailLost(log geo.CommitLog) error {
 	return d.Marker.MarkUnclean(log.Stream(), "its newest entries are missing from its files, or corrupt")
 }
 
-// UncleanReason returns the reason why JetStream's index files may not match its data files, or "". After a kill, too,
-// they may predate a purge.
-func (d *DataDir) UncleanReason() string {
-	switch p := d.Marker.Previous(); {
-	case p.Missing:
-		return "the directory has no shutdown marker from an earlier run"
-	case p.Restored:
-		return "the directory is a copy, restored or moved here"
-	case !p.Clean:
-		return "the previous run did not shut down cleanly"
-	}
-	return ""
-}
-
-// KilledIn returns the Marker's CacheID if the files are exactly as the previous process wrote them, and otherwise "".
-func (d *DataDir) KilledIn() string {
-	if !d.Marker.Previous().Killed() {
-		return ""
-	}
-	return d.Marker.CacheID()
-}
-
 // OpenDataDir reads the state that an earlier run left in the data directory, and marks the directory as in use.
 func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream string) bool) (*DataDir, error) {
 	if err := SetAside(dir); err != nil {

@@ -8,8 +8,8 @@ import (
 	"sync"
 	"time"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
-	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/sys"
 )
@@ -17,12 +17,9 @@ import (
 // Config configures a Checker.
 type Config struct {
 	// Data is the data directory.
-	Data   string
-	Region geo.Region
+	Data string
 	// Clustered indicates that the broker belongs to a cluster.
 	Clustered bool
-	// Replicated reports whether another region or a slave has a copy of the region's control log and buckets.
-	Replicated func() bool
 	// Writable reports whether the broker's storage accepts writes. Only Run calls it.
 	Writable func() bool
 	Marker   *checkpoint.Marker
@@ -47,9 +44,23 @@ func New(cfg Config) *Checker {
 // Repair repairs all damage that it finds, and logs and returns a description of each. No broker may be running. After
 // an error, none may be started.
 func (c *Checker) Repair() (findings []string, err error) {
-	lock, err := datadir.Lock(c.cfg.Data)
+	err = c.repairFiles()
+	if err == nil {
+		err = c.dropIndexes()
+	}
+	if err == nil {
+		err = c.checkAccess()
+	}
 	if err != nil {
 		return nil, err
+	}
+	return c.findings, nil
+}
+
+func (c *Checker) repairFiles() error {
+	lock, err := datadir.Lock(c.cfg.Data)
+	if err != nil {
+		return err
 	}
 	defer lock.Close()
 	restored, err := c.spares.restore(c.fileSets())
@@ -60,9 +71,33 @@ func (c *Checker) Repair() (findings []string, err error) {
 		err = c.repairStores()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("repair the data directory %s: %w", c.cfg.Data, err)
+		return fmt.Errorf("repair the data directory %s: %w", c.cfg.Data, err)
 	}
-	return c.findings, nil
+	return nil
+}
+
+// dropIndexes makes JetStream read its streams' files unless it was shut down cleanly. After a kill, too, an index may predate a purge.
+func (c *Checker) dropIndexes() error {
+	if previous := c.cfg.Marker.Previous(); previous.Clean && !previous.Restored {
+		return nil
+	}
+	_, err := datadir.DropIndexes(c.cfg.Data, func(stream string) (bool, error) { return logstore.IsOwn(stream), nil })
+	return err
+}
+
+// checkAccess reports a file of JetStream that cannot be opened. A clustered broker must not start without it, because it would answer
+// for a stream that it does not have.
+func (c *Checker) checkAccess() error {
+	err := datadir.Check(c.cfg.Data)
+	if err == nil {
+		return nil
+	}
+	err = fmt.Errorf("%w; make the node's user the owner of everything in %s (chown -R), and start it again", err, c.cfg.Data)
+	if c.cfg.Clustered {
+		return err
+	}
+	c.cfg.Log.Error("JetStream can't load a stream", "error", err)
+	return nil
 }
 
 func (c *Checker) report(finding string) {

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,12 +15,11 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
-	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
 
@@ -49,7 +47,7 @@ func newChecker(t *testing.T, data string) *Checker {
 	must.NoError(t, marker.MarkClean())
 	marker, err = checkpoint.Open(data)
 	must.NoError(t, err)
-	return New(Config{Data: data, Region: "us-east", Marker: marker, Writable: func() bool { return true }, Log: slog.New(slog.DiscardHandler)})
+	return New(Config{Data: data, Marker: marker, Writable: func() bool { return true }, Log: slog.New(slog.DiscardHandler)})
 }
 
 func repair(t *testing.T, c *Checker, wantFindings int) {
@@ -130,24 +128,6 @@ func TestConsumerFilesAreRestored(t *testing.T) {
 	}
 }
 
-// Unlike a group, a client's consumer has its position nowhere else.
-func TestCursorSurvivesAnyDamagedRecord(t *testing.T) {
-	for name, find := range map[string]func(s, sep []byte) int{"first": bytes.Index, "last": bytes.LastIndex} {
-		t.Run(name, func(t *testing.T) {
-			data := t.TempDir()
-			createConsumer(t, data, orders.Stream(), 3)
-			decay(t, filepath.Join(datadir.Stream(data, jsapi.CursorsStream), "msgs", "1.blk"), func(block []byte) []byte {
-				block[find(block, []byte("AUDIT"))] ^= 1
-				return block
-			})
-			repair(t, newChecker(t, data), 1)
-			if next := nextOffset(t, data, orders.Stream()); next != 4 {
-				t.Errorf("the consumer continues at offset %d, not 4", next)
-			}
-		})
-	}
-}
-
 func TestRecreatedConsumerDoesNotGetStateOfItsPredecessor(t *testing.T) {
 	data := t.TempDir()
 	dir := createConsumer(t, data, ownStream, 3)
@@ -174,55 +154,86 @@ func TestSpareCopiesOfDeletedConsumersAreRemoved(t *testing.T) {
 	}
 }
 
-var journalKeys = []string{"first", "second", "third"}
-
-// damageJournal writes three records to the deletion journal, and flips a bit in the second.
-func damageJournal(t *testing.T, data string) {
+// damageMirror writes three keys to a bucket, and flips a bit of the second in its mirror.
+func damageMirror(t *testing.T, data string) {
 	t.Helper()
-	createConsumer(t, data, ownStream, 0)
-	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
-		journal, err := b.OpenJournal(t.Context(), storage.JournalConfig{Name: "DELETIONS"})
-		must.NoError(t, err)
-		for _, key := range journalKeys {
-			_, err = journal.Put(t.Context(), key, []byte("value of "+key))
-			must.NoError(t, err)
+	withBucket(t, data, func(kv jetstream.KeyValue) {
+		for _, key := range bucketKeys {
+			must.Get(kv.PutString(t.Context(), key, "value of "+key))(t)
 		}
+		awaitKeys(t, kv)
 	})
-	decay(t, filepath.Join(datadir.Stream(data, deletionsJournal), "msgs", "1.blk"), func(block []byte) []byte {
+	decay(t, filepath.Join(datadir.Stream(data, bucketMirror), "msgs", "1.blk"), func(block []byte) []byte {
 		block[bytes.Index(block, []byte("value of second"))] ^= 1
 		return block
 	})
 }
 
-func TestDamagedJournalKeepsItsValidRecords(t *testing.T) {
+const bucketMirror = "KV_conf"
+
+var bucketKeys = []string{"first", "second", "third"}
+
+func withBucket(t *testing.T, data string, use func(jetstream.KeyValue)) {
+	t.Helper()
+	withBroker(t, data, func(b *broker.Broker, js jetstream.JetStream) {
+		id := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}
+		must.Get(b.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{"$KV.conf.>"}, History: 1}))(t)
+		must.NoError(t, b.Buckets().Open(t.Context(), id))
+		use(must.Get(js.KeyValue(t.Context(), "conf"))(t))
+	})
+}
+
+func awaitKeys(t *testing.T, kv jetstream.KeyValue) {
+	t.Helper()
+	for _, key := range bucketKeys {
+		testkit.Await(t, testkit.RequestTimeout, func(ctx context.Context) error {
+			_, err := kv.Get(ctx, key)
+			return err
+		})
+	}
+}
+
+func TestDamagedMirrorIsRebuilt(t *testing.T) {
 	data := t.TempDir()
-	damageJournal(t, data)
+	damageMirror(t, data)
 	c := newChecker(t, data)
 	repair(t, c, 1)
-	if !c.cfg.Marker.Unclean(orders.Stream()) {
-		t.Error("the log does not fetch the lost deletions")
-	}
-	if _, err := os.Stat(filepath.Join(c.damagedDir(deletionsJournal), "1.blk")); err != nil {
+	if _, err := os.Stat(filepath.Join(c.damagedDir(bucketMirror), "msgs", "1.blk")); err != nil {
 		t.Errorf("the original file was not kept: %v", err)
 	}
-	var keys []string
-	withBroker(t, data, func(b *broker.Broker, _ jetstream.JetStream) {
-		journal, err := b.OpenJournal(t.Context(), storage.JournalConfig{Name: "DELETIONS"})
-		must.NoError(t, err)
-		must.NoError(t, journal.Each(t.Context(), 1, func(r storage.Record) error {
-			keys = append(keys, r.Key)
-			return nil
-		}))
-	})
-	if !slices.Equal(keys, []string{"first", "third"}) {
-		t.Errorf("the journal has the keys %q", keys)
-	}
+	withBucket(t, data, func(kv jetstream.KeyValue) { awaitKeys(t, kv) })
 	repair(t, newChecker(t, data), 0)
+}
+
+// The conversion salvages the streams of an earlier release, and needs their indexes to tell deleted messages from lost ones.
+func TestStreamsOfEarlierReleaseAreLeftAlone(t *testing.T) {
+	data := t.TempDir()
+	keeps := map[string]bool{orders.Stream(): true, "GEOMQ-DELETIONS": true, ownStream: false}
+	write := func(stream, name string) string {
+		path := filepath.Join(datadir.Stream(data, stream), name)
+		must.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must.NoError(t, os.WriteFile(path, []byte("corrupt"), 0o600))
+		return path
+	}
+	isKept := map[string]bool{}
+	for stream, kept := range keeps {
+		isKept[write(stream, "msgs/index.db")] = kept
+		isKept[write(stream, "msgs/1.blk")] = true
+	}
+	c := newChecker(t, data)
+	must.NoError(t, c.cfg.Marker.MarkRunning())
+	c.cfg.Marker = must.Get(checkpoint.Open(data))(t)
+	repair(t, c, 0)
+	for path, want := range isKept {
+		if text, _ := os.ReadFile(path); (string(text) == "corrupt") != want {
+			t.Errorf("%s has %q after a kill", path, text)
+		}
+	}
 }
 
 func TestRunningNodeRestartsOnlyIfThatRepairsDamage(t *testing.T) {
 	data := t.TempDir()
-	damageJournal(t, data)
+	damageMirror(t, data)
 	restarts := func(c *Checker) (requested bool) {
 		synctest.Test(t, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -4,8 +4,8 @@ import (
 	"encoding/json"
 	"path/filepath"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
-	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 )
 
@@ -36,10 +36,10 @@ func (c *Checker) fileSets() []fileSet {
 		sets = append(sets, fileSet{dir: data, names: []string{filepath.Base(path)}, valid: validJSON, optional: true})
 	}
 	for _, stream := range datadir.AllStreams(data) {
-		// A standalone broker copies a log's configuration before it uses it. An older copy could have fewer epochs.
-		if _, err := geo.ParseCommitLog(stream.Name()); err != nil || c.cfg.Clustered {
-			sets = append(sets, fileSet{dir: string(stream), names: configurationFiles, valid: validServerFile(stream.Name())})
+		if logstore.IsOwn(stream.Name()) { // the conversion reads those of an earlier release as they are
+			continue
 		}
+		sets = append(sets, fileSet{dir: string(stream), names: configurationFiles, valid: validServerFile(stream.Name())})
 		for _, dir := range stream.Consumers() {
 			sets = append(sets, fileSet{dir: dir, names: consumerFiles, valid: validServerFile(stream.Name() + "/" + filepath.Base(dir))})
 		}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -25,68 +26,30 @@ const (
 	confirmDelay = time.Second
 	// keepDamaged is how long the original files of a repaired stream are kept.
 	keepDamaged = 7 * 24 * time.Hour
-
-	deletionsJournal = "GEOMQ-DELETIONS"
 )
 
-// A remedy is the way in which a damaged stream is repaired.
-type remedy int
-
-const (
-	// unchecked streams are the ordinary logs, and those of clients.
-	unchecked remedy = iota
-	// discard removes the stream. The server copies it from another broker, or from the stream that it mirrors.
-	discard
-	// truncate removes everything from the damage onwards. The stream is then behind its source, and catches up.
-	truncate
-	// dropInvalid removes only the invalid records, because the others may exist nowhere else.
-	dropInvalid
-)
-
-var outcomes = map[remedy]string{
-	discard:     "it is being rebuilt from another copy",
-	truncate:    "its records from there on are being fetched or computed again",
-	dropInvalid: "its readable records were kept, and the others are lost unless another region has them",
+// mirrors returns the streams that buckets derive from their logs.
+func (c *Checker) mirrors() []datadir.Store {
+	return slices.DeleteFunc(datadir.AppStreams(c.cfg.Data), func(stream datadir.Store) bool { return !isMirror(stream) })
 }
 
-// remedyFor returns the remedy for a stream.
-func (c *Checker) remedyFor(stream datadir.Store) remedy {
-	name := stream.Name()
-	log, err := geo.ParseCommitLog(name)
-	isLog := err == nil
-	isBucket := strings.HasPrefix(name, "KV_")
-	switch {
-	case isLog && !log.Compacted():
-		return unchecked
-	case !isLog && !isBucket && !strings.HasPrefix(name, "GEOMQ-"):
-		return unchecked
+// isMirror returns false for a client's own bucket, and for one whose configuration cannot be read.
+func isMirror(stream datadir.Store) bool {
+	if !strings.HasPrefix(stream.Name(), "KV_") {
+		return false
 	}
-	replicas, mirrors := stream.Layout()
-	if isBucket {
-		if source, err := geo.ParseCommitLog(mirrors); err != nil || !source.Compacted() {
-			return unchecked // a client's own bucket
-		}
-	}
-	switch {
-	case replicas == 0:
-		return unchecked // it is being created or removed, or its configuration must be repaired first
-	case isBucket, replicas > 1:
-		return discard
-	case strings.HasPrefix(name, "GEOMQ-SEALS-"):
-		return truncate
-	case isLog && (log.Origin != c.cfg.Region || c.cfg.Replicated()):
-		return truncate
-	}
-	return dropInvalid
+	_, mirrors := stream.Layout()
+	source, err := geo.ParseCommitLog(mirrors)
+	return err == nil && source.Compacted()
 }
 
-// repairStores repairs the damaged streams and Raft groups.
+// repairStores repairs the damaged mirrors and Raft groups.
 func (c *Checker) repairStores() error {
 	if c.cfg.Clustered && c.cfg.Marker.Previous().MayHaveLostWrites() {
 		// All brokers may have lost power, and must not all discard their copies. Run finds what the server leaves.
 		return nil
 	}
-	for _, stream := range datadir.AppStreams(c.cfg.Data) {
+	for _, stream := range c.mirrors() {
 		if err := c.checkStream(stream); err != nil {
 			return fmt.Errorf("stream %s: %w", stream.Name(), err)
 		}
@@ -100,10 +63,6 @@ func (c *Checker) repairStores() error {
 }
 
 func (c *Checker) checkStream(stream datadir.Store) error {
-	how := c.remedyFor(stream)
-	if how == unchecked {
-		return nil
-	}
 	previous := c.cfg.Marker.Previous()
 	damage, err := stream.Verify(previous.Clean && !previous.Restored)
 	if damage == nil {
@@ -111,16 +70,16 @@ func (c *Checker) checkStream(stream datadir.Store) error {
 		return nil
 	}
 	if damage.Tail && previous.MayHaveLostWrites() {
-		return nil // the server removes an incomplete record, and all logs are unclean
+		return nil // the server removes an incomplete record
 	}
-	return c.repairStore(stream, *damage, how)
+	return c.repairStore(stream, *damage)
 }
 
 func (c *Checker) checkGroup(group datadir.Store) error {
 	snapshot, err := group.CorruptSnapshot()
 	c.warnUnreadable(group, err)
 	if snapshot != "" {
-		c.reportStore(group, "its snapshot "+snapshot+" is corrupt", discard)
+		c.reportStore(group, "its snapshot "+snapshot+" is corrupt")
 		return c.setAside(group, os.Rename)
 	}
 	damage, err := group.Verify(false)
@@ -128,7 +87,7 @@ func (c *Checker) checkGroup(group datadir.Store) error {
 		c.warnUnreadable(group, err)
 		return nil
 	}
-	return c.repairStore(group, *damage, discard)
+	return c.repairStore(group, *damage)
 }
 
 // warnUnreadable logs err unless it is nil. The files may be intact, for example if they belong to another user, so
@@ -142,57 +101,29 @@ func (c *Checker) warnUnreadable(store datadir.Store, err error) {
 func describe(d datadir.Damage) string {
 	switch {
 	case d.Block == 0:
-		return "its block files are missing"
+		return "its message files are missing"
 	case d.Missing:
 		return fmt.Sprintf("its file %d.blk is missing", d.Block)
 	}
 	return fmt.Sprintf("its file %d.blk is corrupt or truncated at byte %d", d.Block, d.Position)
 }
 
-func (c *Checker) reportStore(store datadir.Store, problem string, how remedy) {
-	c.report(fmt.Sprintf("%s was damaged: %s; %s (the original files are in %s)", store.Name(), problem, outcomes[how], c.damagedDir(store.Name())))
+func (c *Checker) reportStore(store datadir.Store, problem string) {
+	c.report(fmt.Sprintf("%s was damaged: %s; it is being rebuilt from another copy (the original files are in %s)", store.Name(), problem, c.damagedDir(store.Name())))
 }
 
-func (c *Checker) repairStore(stream datadir.Store, damage datadir.Damage, how remedy) error {
-	if how == discard && c.cfg.Clustered && damage.Tail && !damage.Missing {
-		how = truncate // full disks can leave an incomplete record on all brokers
+// repairStore removes a damaged store. The server then copies it from another broker, or from the log that it mirrors.
+func (c *Checker) repairStore(store datadir.Store, damage datadir.Damage) error {
+	c.repaired[store] = damage
+	c.reportStore(store, describe(damage))
+	if !c.cfg.Clustered || !damage.Tail || damage.Missing {
+		return c.setAside(store, os.Rename)
 	}
-	c.repaired[stream] = damage
-	c.reportStore(stream, describe(damage), how)
-	if how == discard {
-		return c.setAside(stream, os.Rename)
-	}
-	// The logs are marked first. After a crash, the repaired stream would look intact.
-	if err := c.markUnclean(stream); err != nil {
+	// Full disks can leave an incomplete record on all brokers, which must not all lose their copies.
+	if err := c.setAside(store, linkBlocks); err != nil {
 		return err
 	}
-	if err := c.setAside(stream, linkBlocks); err != nil {
-		return err
-	}
-	if how == truncate {
-		return stream.Truncate(damage)
-	}
-	return stream.DropInvalid()
-}
-
-// markUnclean makes the region's logs that depend on a stream recover as after a power failure. They then fetch what
-// other regions have, and reuse neither offsets nor the numbers of deletions.
-func (c *Checker) markUnclean(damaged datadir.Store) error {
-	var logs []string
-	for _, stream := range datadir.AppStreams(c.cfg.Data) {
-		log, err := geo.ParseCommitLog(stream.Name())
-		if err != nil || log.Origin != c.cfg.Region {
-			continue
-		}
-		lostDeletions := damaged.Name() == deletionsJournal && !log.Compacted()
-		if stream == damaged || lostDeletions {
-			logs = append(logs, stream.Name())
-		}
-	}
-	if len(logs) == 0 {
-		return nil
-	}
-	return c.cfg.Marker.MarkAllUnclean(logs, "a file of "+damaged.Name()+" was damaged")
+	return store.Truncate(damage)
 }
 
 func (c *Checker) damagedDir(name string) string { return filepath.Join(c.cfg.Data, "damaged", name) }
@@ -249,10 +180,7 @@ func (c *Checker) awaitDamage(ctx context.Context) string {
 		if fromDisk {
 			evicted = time.Now()
 		}
-		for _, stream := range datadir.AppStreams(c.cfg.Data) {
-			if c.remedyFor(stream) == unchecked {
-				continue
-			}
+		for _, stream := range c.mirrors() {
 			if fromDisk {
 				stream.Evict()
 			}

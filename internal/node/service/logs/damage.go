@@ -2,18 +2,13 @@ package logs
 
 import (
 	"context"
-	"fmt"
-	"iter"
 	"maps"
 	"slices"
 	"sync"
 	"time"
 
-	"geomq/broker"
-	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/sys"
 )
 
 // controlRepairTime is how long the node's readers of a control log wait for a repair. The node cannot work without that log, so they
@@ -22,9 +17,6 @@ const controlRepairTime = 10 * time.Second
 
 // Damaged returns the offsets that are known to be damaged in the leader's copy. Unlike Unexplained, it also serves compacted logs.
 func (s Stored) Damaged(ctx context.Context) (geo.Ranges, error) {
-	if !broker.UsesEngine {
-		return nil, nil
-	}
 	return s.Store.Broker.Store().Damaged(ctx, s.ID())
 }
 
@@ -55,61 +47,6 @@ func OffsetsOf(entries []entry.Entry) geo.Ranges {
 		offsets[i] = entries[i].Offset
 	}
 	return geo.RangesOf(offsets)
-}
-
-// verifiedEntries implements EntriesOnDisk.
-func verifiedEntries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	files, err := log.Store.Broker.Store().Copy(log.ID())
-	if err != nil { // only other brokers store the log
-		return Entries(ctx, log, r)
-	}
-	return verifying(files, r, func(r geo.Range) iter.Seq2[*entry.Entry, error] { return Entries(ctx, log, r) })
-}
-
-// ownEntries implements EntriesOfOwnCopy.
-func ownEntries(ctx context.Context, log Stored, r geo.Range) iter.Seq2[*entry.Entry, error] {
-	files, err := log.Store.Broker.Store().Copy(log.ID())
-	if err != nil {
-		return failure(err)
-	}
-	waiting, cancel := context.WithTimeout(ctx, followTimeout)
-	defer cancel()
-	if !sys.Poll(waiting, followTimeout/100, func() bool { return files.Range().Last >= r.Last }) {
-		return failure(fmt.Errorf("its copy of %s ends at offset %d, before %d; see geomq broker ls", log.ID(), files.Range().Last, r.Last))
-	}
-	return verifying(files, r, func(r geo.Range) iter.Seq2[*entry.Entry, error] {
-		return func(yield func(*entry.Entry, error) bool) {
-			if err := files.Read(r, func(e *entry.Entry) bool { return yield(e, nil) }); err != nil {
-				yield(nil, err)
-			}
-		}
-	})
-}
-
-// verifying yields what read returns for r. It first verifies each segment, so that read does not take a corrupt chunk from a cache.
-func verifying(files *logstore.Copy, r geo.Range, read func(geo.Range) iter.Seq2[*entry.Entry, error]) iter.Seq2[*entry.Entry, error] {
-	return func(yield func(*entry.Entry, error) bool) {
-		for rest := r; rest.Len() > 0; {
-			verified := rest
-			var err error
-			if rest, err = files.VerifySome(rest); err != nil {
-				yield(nil, err)
-				return
-			}
-			if rest.Len() > 0 {
-				verified.Last = rest.First - 1
-			}
-			for e, err := range read(verified) {
-				if !yield(e, err) || err != nil {
-					return
-				}
-			}
-		}
-	}
-}
-
-func failure(err error) iter.Seq2[*entry.Entry, error] {
-	return func(yield func(*entry.Entry, error) bool) { yield(nil, err) }
 }
 
 // controlDamage has the damage that readers have met in control logs. The zero value is empty.
@@ -174,9 +111,6 @@ func (s *Store) MissedRecords(ctx context.Context) (id geo.CommitLog, missed boo
 
 // LastReadable returns the offset after which an extent of the log has only holes and damage.
 func (s Stored) LastReadable(ctx context.Context, extent geo.Extent) (geo.Offset, error) {
-	if !broker.UsesEngine {
-		return extent.Last, nil
-	}
 	missing, err := s.Missing(ctx, extent.Range())
 	if n := len(missing); n > 0 && missing[n-1].Last == extent.Last {
 		return missing[n-1].First - 1, err

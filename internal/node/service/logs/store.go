@@ -22,7 +22,6 @@ type Store struct {
 	Window     int
 	Configured Configured
 	Placement  Placement
-	Recovery   Recovery
 	Tails      Tails
 	Records    *Records
 	Overlays   overlays
@@ -37,11 +36,6 @@ type Placement interface {
 	BrokerFor(context.Context, geo.CommitLog) string
 }
 
-// Recovery returns an error if a replica must not be created.
-type Recovery interface {
-	Creatable(geo.CommitLog) error
-}
-
 // Tails provides the cached extent of a log of this region, or nil for other regions' logs.
 type Tails interface {
 	TailOf(geo.CommitLog) *checkpoint.Tail
@@ -53,7 +47,7 @@ func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, err
 	if err != nil {
 		return nil, err
 	}
-	if broker.UsesEngine && id.Compacted() { // a link would take damage for compaction
+	if id.Compacted() { // a link would take damage for compaction
 		held = held.Checked()
 	}
 	return s.Overlays.serve(id, held), nil
@@ -72,13 +66,13 @@ func (h checkedHolder) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldL
 	return h.store.Overlays.serve(id, held.Checked()), nil
 }
 
-// Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
+// Open implements mirror.Replicas.
 func (s *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
 	log, err := s.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return log, log.RemoveFillers(ctx)
+	return log, nil
 }
 
 func (s *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
@@ -96,9 +90,6 @@ func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{CommitLog: log,
 
 // Create implements mirror.Replicas.
 func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	if err := s.Recovery.Creatable(id); err != nil {
-		return nil, err
-	}
 	log, err := s.Broker.OpenReplica(ctx, streams.ReplicaConfig{
 		ID: id, First: first, Epochs: epochs, Replicas: s.Configured.Copies(id.Log), History: s.Configured.History(id.Log), Home: s.Placement.BrokerFor(ctx, id),
 	})

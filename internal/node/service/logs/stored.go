@@ -48,7 +48,7 @@ func (s Stored) OpenReader(ctx context.Context, from geo.Offset, window int) (*s
 	case err != nil:
 	case s.checked:
 		reader.StopAtDamage(holeReasons{s})
-	case broker.UsesEngine && s.ID().Control():
+	case s.ID().Control():
 		reader.StopAtDamage(controlReasons{holeReasons{s}})
 	}
 	return reader, err
@@ -95,16 +95,9 @@ func (s Stored) RecordDeletions(ctx context.Context, planned []geo.Deletion, rea
 	return nil
 }
 
-// Retire implements mirror.Replica. Fillers of an interrupted session may have arrived after this one started. They are
-// not entries, so they are removed first.
+// Retire implements mirror.Replica.
 func (s Stored) Retire(ctx context.Context, r geo.Range, reason string) error {
-	if err := s.RemoveFillers(ctx); err != nil {
-		return err
-	}
 	present, err := s.Present(ctx, r)
-	if err == nil {
-		err = s.RemoveStrays(ctx, present)
-	}
 	if err != nil || len(present) == 0 {
 		return err
 	}

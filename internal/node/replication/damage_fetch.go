@@ -9,7 +9,6 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/blocks"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/node/service/logs"
@@ -17,7 +16,7 @@ import (
 )
 
 const (
-	// fillBytes is how much is fetched before it is written, the size of a large block file.
+	// fillBytes is how much is fetched before it is written.
 	fillBytes = 8 << 20
 	// fetchStall is how long a fetch may make no progress.
 	fetchStall = 30 * time.Second
@@ -25,11 +24,9 @@ const (
 
 var errFetchStalled = fmt.Errorf("nothing arrived for %s", fetchStall)
 
-// blockFetch fetches the entries of one repair, and writes them.
-type blockFetch struct {
-	copy    *Copy
-	target  fetchTarget
-	files   *blocks.Copy // nil for the storage engine
+// entryFetch fetches the entries of one repair, and writes them.
+type entryFetch struct {
+	repair  *copyRepair
 	damaged geo.Ranges
 
 	restored geo.Ranges
@@ -40,40 +37,18 @@ type blockFetch struct {
 	states   []mirror.HolderState // the reply of each holder
 }
 
-// fetchTarget is the copy that is repaired.
-type fetchTarget interface {
-	Extent() geo.Extent
-	// Entry returns the entry at an offset, if it is readable.
-	Entry(geo.Offset) (entry.Entry, bool)
-	// store puts entries of another holder in place.
-	store(context.Context, []entry.Entry) error
-}
-
-// blockTarget implements fetchTarget.
-type blockTarget struct{ *blocks.Copy }
-
-func (t blockTarget) store(_ context.Context, entries []entry.Entry) error { return t.Fill(entries) }
-
-// source is another broker of the cluster, or a holder.
+// source is a holder that serves the same history.
 type source struct {
 	name  geo.Region
 	has   func(geo.Ranges) geo.Ranges
 	fetch func(context.Context, geo.Range, func([]entry.Entry) error) error
-	fill  func([]entry.Entry) error
 	// trimmed are the offsets before its first one.
 	trimmed geo.Range
 }
 
-// run restores as much as the sources have.
-func (f *blockFetch) run(ctx context.Context, holders []geo.Region) {
-	f.restoreFrom(ctx, f.peers())
-	if len(geo.Minus(f.damaged, f.restored)) > 0 {
-		f.restoreFrom(ctx, f.holders(ctx, holders))
-	}
-}
-
-func (f *blockFetch) restoreFrom(ctx context.Context, sources []source) {
-	for _, s := range sources {
+// run restores as much as the holders have.
+func (f *entryFetch) run(ctx context.Context, holders []geo.Region) {
+	for _, s := range f.holders(ctx, holders) {
 		left := geo.Minus(f.damaged, f.restored)
 		want := s.has(left)
 		if err := f.restore(ctx, s, want); err != nil {
@@ -84,18 +59,8 @@ func (f *blockFetch) restoreFrom(ctx context.Context, sources []source) {
 	}
 }
 
-// facts returns the input of chooseRemedy, given the offsets that are still missing.
-func (f *blockFetch) facts(missing geo.Ranges) damageFacts {
-	c := f.copy
-	return damageFacts{
-		missing: missing, front: f.files.Front(), expired: f.files.FrontExpired(), holders: f.states, corrupt: f.files.Salvaged(),
-		failed: len(f.problems) > 0, notInPlace: errors.Is(f.problem(), blocks.ErrNotInPlace),
-		soleWriter: c.IsOrigin() && c.Opened() && !f.files.Replicated() && !c.manager.Role.HasStandbys(),
-	}
-}
-
 // problem explains why entries are still missing.
-func (f *blockFetch) problem() error {
+func (f *entryFetch) problem() error {
 	if len(f.problems) == 0 {
 		return errors.New("no other holder has them")
 	}
@@ -107,13 +72,13 @@ func (f *blockFetch) problem() error {
 }
 
 // restore fetches ranges from one source. Nearby ranges share a session.
-func (f *blockFetch) restore(ctx context.Context, s source, want geo.Ranges) (err error) {
+func (f *entryFetch) restore(ctx context.Context, s source, want geo.Ranges) (err error) {
 	var batch []entry.Entry
 	size := 0
 	flush := func() error {
 		entries := batch
 		batch, size = nil, 0
-		return f.fill(s, entries)
+		return f.fill(ctx, s, entries)
 	}
 	take := func(entries []entry.Entry) error {
 		for i := range entries {
@@ -139,11 +104,11 @@ func (f *blockFetch) restore(ctx context.Context, s source, want geo.Ranges) (er
 }
 
 // fill writes entries from a source.
-func (f *blockFetch) fill(s source, entries []entry.Entry) error {
+func (f *entryFetch) fill(ctx context.Context, s source, entries []entry.Entry) error {
 	if len(entries) == 0 {
 		return nil
 	}
-	if err := s.fill(entries); err != nil {
+	if err := f.repair.store(ctx, entries); err != nil {
 		return err
 	}
 	f.restored = geo.Union(f.restored, logs.OffsetsOf(entries))
@@ -154,7 +119,7 @@ func (f *blockFetch) fill(s source, entries []entry.Entry) error {
 }
 
 // note records an error that does not end the fetch.
-func (f *blockFetch) note(err error) {
+func (f *entryFetch) note(err error) {
 	if err != nil && len(f.problems) < 8 {
 		f.problems = append(f.problems, err)
 	}
@@ -176,35 +141,10 @@ func fetchUnlessStalled(ctx context.Context, s source, r geo.Range, each func([]
 	return err
 }
 
-// peers returns the other connected brokers, if the log has several copies.
-func (f *blockFetch) peers() (sources []source) {
-	if !f.files.Replicated() {
-		return nil
-	}
-	brokers, err := f.copy.manager.Broker.Neighbours()
-	f.note(err)
-	for _, name := range brokers {
-		if name == f.copy.manager.Config.Node {
-			continue
-		}
-		sources = append(sources, source{
-			name: geo.Region(name), has: func(r geo.Ranges) geo.Ranges { return r }, fill: f.files.FillFromPeer,
-			fetch: func(ctx context.Context, r geo.Range, each func([]entry.Entry) error) error {
-				return f.files.FetchFromPeer(ctx, name, r, each)
-			},
-		})
-	}
-	return sources
-}
-
 // holders queries the holders, and returns those that serve the same history.
-func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources []source) {
-	c, own := f.copy, f.target.Extent()
-	held, err := c.Lookup(ctx)
-	var deletions uint64
-	if err == nil {
-		deletions, err = c.Store.Records.Deletions.Last(ctx, c.ID)
-	}
+func (f *entryFetch) holders(ctx context.Context, names []geo.Region) (sources []source) {
+	c, own := f.repair.Copy, f.repair.extent
+	deletions, err := c.Store.Records.Deletions.Last(ctx, c.ID)
 	f.note(err)
 	if err != nil || len(names) == 0 {
 		return nil
@@ -235,34 +175,33 @@ func (f *blockFetch) holders(ctx context.Context, names []geo.Region) (sources [
 		case deletions < newest && state.Deletions < newest: // it would return entries whose deletion is still on its way here
 			f.note(fmt.Errorf("%s does not have the newest deletions", name))
 		default:
-			sources = append(sources, f.holder(ctx, held, name, state))
+			sources = append(sources, f.holder(name, state))
 		}
 	}
 	return sources
 }
 
 // holder returns a source that uses the link protocol, whose server verifies complete sealed blocks before it sends them.
-func (f *blockFetch) holder(ctx context.Context, held logs.Stored, name geo.Region, state mirror.HolderState) source {
-	mgr := f.copy.manager
+func (f *entryFetch) holder(name geo.Region, state mirror.HolderState) source {
+	mgr := f.repair.manager
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	return source{
 		name: name, trimmed: geo.Range{First: 1, Last: max(state.Extent.First, 1) - 1},
-		fill: func(entries []entry.Entry) error { return f.target.store(ctx, entries) },
-		has:  func(r geo.Ranges) geo.Ranges { return geo.Minus(r.Intersect(state.Extent.Range()), state.Lacking) },
+		has: func(r geo.Ranges) geo.Ranges { return geo.Minus(r.Intersect(state.Extent.Range()), state.Lacking) },
 		fetch: func(ctx context.Context, r geo.Range, each func([]entry.Entry) error) error {
 			// Two histories may have the same epochs, so the preceding entry must be the same in both.
-			anchor, anchored := f.target.Entry(r.First - 1)
+			anchor, anchored := f.repair.files.Entry(r.First - 1)
 			if anchored = anchored && state.Extent.Range().Contains(anchor.Offset) && !state.Lacking.Contains(anchor.Offset); anchored {
 				r.First--
 			}
 			cfg := mirror.FetchConfig{
-				Log: f.copy.ID, Held: held, Holder: name, To: f.copy.Region, Dialer: mgr.Tuning.Dialer(f.copy.ID),
+				Log: f.repair.ID, Held: f.repair.held, Holder: name, To: f.repair.Region, Dialer: mgr.Tuning.Dialer(f.repair.ID),
 				Range: r, Lacking: state.Lacking, Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat,
 			}
 			return mirror.Fetch(ctx, cfg, func(entries []entry.Entry) error {
 				var h entry.Hasher
 				if anchored && entries[0].Offset == anchor.Offset && h.Entry(&entries[0]) != h.Entry(&anchor) {
-					return fmt.Errorf("it has another entry at offset %d; compare the holders: geomq verify %s", anchor.Offset, f.copy.ID)
+					return fmt.Errorf("it has another entry at offset %d; compare the holders: geomq verify %s", anchor.Offset, f.repair.ID)
 				}
 				return each(entries)
 			})
