@@ -57,6 +57,8 @@ type Config struct {
 	Lazy       func(geo.CommitLog) bool
 	// Compressed, if not nil, reports whether a log's full block files are compressed.
 	Compressed func(geo.CommitLog) bool
+	// SyncStreams makes JetStream sync its streams, consumers and Raft logs before it acknowledges. It does not affect logs.
+	SyncStreams bool
 	// PublishLatency, if not nil, returns the function that receives samples of the time from a message's arrival at an
 	// origin until the reply to its producer. That function must not block.
 	PublishLatency func(geo.CommitLog) func(time.Duration)
@@ -155,7 +157,7 @@ func (c Config) embedded() embedded.Config {
 		Name: c.Name, Cluster: c.Cluster, Data: c.Data, Listen: c.Listen, ClientAdvertise: c.ClientAdvertise, NoAdvertise: c.NoAdvertise,
 		Brokers: c.Brokers, ClusterListen: c.ClusterListen, Routes: c.Routes,
 		LeafListen: c.LeafListen, LeafAdvertise: c.LeafAdvertise,
-		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncAlways,
+		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncStreams,
 		Secret: c.Secret, Shared: c.Secret, PresentedKey: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,
 		Users: c.Users != nil,
 	}

@@ -82,7 +82,7 @@ func TestConfigurationFileIsPrivate(t *testing.T) {
 
 func TestServerSettingsAreApplied(t *testing.T) {
 	cfg := testConfig(t, "us-east")
-	cfg.SyncAlways, cfg.MaxStore, cfg.MaxPayload = true, 123<<20, 2<<20
+	cfg.SyncStreams, cfg.MaxStore, cfg.MaxPayload = true, 123<<20, 2<<20
 	cfg.ClientAdvertise = "geomq.example:4222"
 	cfg.Data = filepath.Join(cfg.Data, `a "quoted" \ directory`)
 	b := openBroker(t, cfg)

@@ -77,6 +77,8 @@ type Own struct {
 	Allow bool
 	// MaxBytes limits their total size in the region. Zero is a quarter of the disk, or of Broker.MaxStore if that is smaller.
 	MaxBytes Bytes
+	// Flush applies to all that JetStream stores, except for a stream with the persist mode async.
+	Flush Flush
 }
 
 // Role is a node's role.
@@ -181,8 +183,6 @@ type Broker struct {
 	// OpenWait is how long the recovery of a log that may have lost its newest entries waits for unreachable regions
 	// before it proceeds without them.
 	OpenWait time.Duration
-	// RebuildWholeLogs disables the repair of single block files.
-	RebuildWholeLogs bool
 }
 
 // Clustered reports whether the region's brokers form a cluster.

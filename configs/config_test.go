@@ -45,7 +45,7 @@ func TestMinimalFileGetsAllDefaults(t *testing.T) {
 		Scrub: Scrub{Rate: 8 << 20},
 		Failover: Failover{Takeover: TakeoverAuto, OnSilence: SilenceWait, DownAfter: 3 * time.Second,
 			Failback: FailbackAuto, HomeAfter: 30 * time.Second},
-		Own: Own{Allow: true}, Status: Status{Tolerance: 5 * time.Second},
+		Own: Own{Allow: true, Flush: FlushSync}, Status: Status{Tolerance: 5 * time.Second},
 		Logs: []Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east"},
 			Mode: ModeSingle, Flush: FlushSync,
 			MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 1}},
@@ -75,7 +75,7 @@ link: {credit: 8MiB, frame: 65536, compression: s2, heartbeat: 1.5s, via: {eu-we
 disk: {stop_replicas: 20, fence_origins: 0}
 scrub: {rate: 0}
 failover: {takeover: manual, on_silence: takeover, down_after: 5s, failback: manual, home_after: 1m}
-own: {allow: false, max_bytes: 5GiB}
+own: {allow: false, max_bytes: 5GiB, flush: async}
 status: {tolerance: 30s}
 logs:
 - name: A
@@ -103,7 +103,7 @@ logs:
 		Disk: Disk{StopReplicas: 20},
 		Failover: Failover{Takeover: TakeoverManual, OnSilence: SilenceTakeover, DownAfter: 5 * time.Second,
 			Failback: FailbackManual, HomeAfter: time.Minute},
-		Own: Own{MaxBytes: 5 * gib}, Status: Status{Tolerance: 30 * time.Second},
+		Own: Own{MaxBytes: 5 * gib, Flush: FlushAsync}, Status: Status{Tolerance: 30 * time.Second},
 		Logs: []Log{
 			{Name: "A", Topics: []geo.Topic{"a.>", "b"}, Regions: []geo.Region{"us-east"}, Mode: ModeSingle, Flush: FlushSync,
 				Retention: Retention{MaxAge: 14 * 24 * time.Hour, MaxBytes: 1 << 30, MaxEntries: 9}, DedupeWindow: 24 * time.Hour,

@@ -42,7 +42,7 @@ func Defaults() Config {
 			Takeover: TakeoverAuto, OnSilence: SilenceWait, DownAfter: 3 * time.Second,
 			Failback: FailbackAuto, HomeAfter: 30 * time.Second,
 		},
-		Own:    Own{Allow: true},
+		Own:    Own{Allow: true, Flush: FlushSync},
 		Status: Status{Tolerance: 5 * time.Second},
 	}
 }
@@ -54,7 +54,7 @@ func Defaults() Config {
 //
 //   - Regions: all of Config.Regions.
 //   - Mode: async with Broker.Nodes, sync with 3 or more brokers, and otherwise single.
-//   - Flush: async.
+//   - Flush: sync.
 //   - MaxUnreplicated: one other region, with a warning.
 //   - Confirm, if it is enabled: a timeout of 2 seconds, and FallbackRefuse.
 //   - Queues: 1.

@@ -113,7 +113,6 @@ func (b *Broker) fields() section {
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
 		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the broker's disk usage; 0 is unlimited."},
 		{"open_wait", spanOf(&b.OpenWait), "", "How long a log that may have lost its newest entries waits for regions that could have them, up to 1h."},
-		{"rebuild_whole_logs", optionalFlagOf(&b.RebuildWholeLogs), "false", "Whether a log with a lost or corrupt block file is fetched again as a whole, instead of being repaired in place."},
 	}
 }
 
@@ -150,6 +149,7 @@ func (o *Own) fields() section {
 	return section{
 		{"allow", flagOf(&o.Allow), "", "Whether clients may create their own streams, buckets and object stores, which are not replicated to other regions."},
 		{"max_bytes", sizeOf(&o.MaxBytes), "", "Limit on their total size; 0 is a quarter of the disk, or of broker.max_store if that is smaller."},
+		{"flush", enumOf(&o.Flush), "", "For those streams and their consumers. async: acknowledge from the page cache, as plain NATS does; sync: after fsync."},
 	}
 }
 

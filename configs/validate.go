@@ -67,6 +67,7 @@ func (c *Config) Validate() Problems {
 	if c.Scrub.Rate < 0 {
 		ps.add("scrub.rate", "%v is negative; 0 disables scrubbing", c.Scrub.Rate)
 	}
+	checkEnum(&ps, "own.flush", c.Own.Flush, FlushAsync, FlushSync)
 	c.Failover.validate(&ps)
 	c.Alerts.validate(&ps)
 	c.validateLogs(&ps)

@@ -85,3 +85,22 @@ func TestClientStreamsRespectDiskLimits(t *testing.T) {
 	})
 	open()
 }
+
+// JetStream's setting follows own.flush, whatever the logs use.
+func TestClientStreamsAreSyncedIndependentlyOfLogs(t *testing.T) {
+	for name, c := range map[string]struct {
+		configure func(*configs.Config)
+		synced    bool
+	}{
+		"asynchronous logs":    {func(c *configs.Config) { c.Logs[0].Flush = configs.FlushAsync }, true},
+		"asynchronous streams": {func(c *configs.Config) { c.Own.Flush = configs.FlushAsync }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			parallel.Long(t)
+			w := newDeployment(t, c.configure, "us-east")
+			if synced := w.nodes["us-east"].Broker().Engine().Running().JetStreamConfig().SyncAlways; synced != c.synced {
+				t.Errorf("JetStream syncs each write: %t, want %t", synced, c.synced)
+			}
+		})
+	}
+}

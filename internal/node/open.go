@@ -12,6 +12,7 @@ import (
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/upgrade"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
@@ -98,6 +99,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg := brokerConfig(n.cfg, storageSecret, keys, n.credentials.Identity, shut, n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways = n.shared.Configured.SomeFlushed()
+	cfg.SyncStreams = n.cfg.Own.Flush == configs.FlushSync
 	cfg.Groups = assigned
 	cfg.Memory = n.shared.Memory.Budget
 	n.linkSockets.WantsBBR = n.wantsBBR

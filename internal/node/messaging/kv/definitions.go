@@ -107,12 +107,12 @@ func (defs *Definitions) Logs() (all []configs.Log) {
 	return all
 }
 
-// logOf returns a bucket's log configuration. It uses flush: sync if any log of the region does.
+// logOf returns a bucket's log configuration. It uses flush: async only if all logs of the region do.
 func (defs *Definitions) logOf(d Definition) configs.Log {
 	log := configs.Log{Name: d.Log().Log, Topics: []geo.Topic{d.Bucket.Topic()}, Home: d.Home, History: d.History}
 	next := *defs.config()
-	if slices.ContainsFunc(next.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
-		log.Flush = configs.FlushSync
+	if len(next.Logs) > 0 && !slices.ContainsFunc(next.Logs, func(l configs.Log) bool { return l.Flush == configs.FlushSync }) {
+		log.Flush = configs.FlushAsync
 	}
 	next.Logs = []configs.Log{log}
 	next.FillDefaults()
