@@ -15,9 +15,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/store/storetest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 func onEachFileSystem(t *testing.T, test func(t *testing.T, kind string)) {
@@ -126,7 +129,7 @@ func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
 	if _, err := js.PublishAsync("orders.created.1", body, jetstream.WithMsgID("retried")); err != nil {
 		t.Fatal(err)
 	}
-	awaitLogged(t, r, "us-east", "Critical write error: sync")
+	awaitLogged(t, r, "us-east", "a shard has failed")
 	if evicted {
 		evictWAL(r.site(t, "us-east"))
 	}
@@ -168,7 +171,10 @@ func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
 // page cache, from which the next start saves them.
 func TestSlowMessagesSurviveFailedWriteback(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, kind string) {
-		r, disk := startOnVolume(t, kind, func(c *configs.Config) { c.Scrub.Rate = 0 })
+		r, disk := startOnVolume(t, kind, func(c *configs.Config) {
+			flushAsync(c)
+			c.Scrub.Rate = 0
+		})
 		recorded(t, r, "us-east", control.NodeStarted, "started")
 		extend := disk.exhaustPool(t)
 		fillWith(t, r, holeHistory(), 1, 20, largeBody)
@@ -188,26 +194,26 @@ func TestSlowMessagesSurviveFailedWriteback(t *testing.T) {
 	})
 }
 
-// corruptOnDevice changes an entry that fill has published on the device, but not in the page cache.
-func (v *volume) corruptOnDevice(t *testing.T, entry int) {
+// corruptOnDevice changes the chunk with an offset of us-east's log on the device, but not in the page cache. It returns the chunk's offsets.
+func (v *volume) corruptOnDevice(t *testing.T, offset geo.Offset) geo.Range {
 	t.Helper()
+	chunk := storetest.Find(t, v.dir, eastLog, offset)[0]
+	segment := must.Get(os.ReadFile(chunk.Path))(t)
+	beginning := segment[chunk.Position:][:16] // it has the chunk's checksum
 	runTool(t, "sync", "--file-system", v.dir)
-	content, err := os.ReadFile(v.image)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := bytes.Index(content, fmt.Appendf(nil, holeKey+"\r\n", entry))
+	at := bytes.Index(must.Get(os.ReadFile(v.image))(t), beginning)
 	if at < 0 {
-		t.Fatalf("the device has no entry %d", entry)
+		t.Fatalf("the device has no chunk with offset %d", offset)
 	}
 	device, err := os.OpenFile(v.image, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer device.Close()
-	if _, err := device.WriteAt([]byte("X"), int64(at)); err != nil {
+	if _, err := device.WriteAt([]byte{^beginning[0]}, int64(at)); err != nil {
 		t.Fatal(err)
 	}
+	return chunk.Offsets
 }
 
 func TestSlowVerifyReadsTheDisk(t *testing.T) {
@@ -219,7 +225,7 @@ func TestSlowVerifyReadsTheDisk(t *testing.T) {
 	disk.corruptOnDevice(t, 150)
 	out, code := testkit.Run(t, "verify", "--admin", r.admin("us-east"))
 	// The repair may finish before verify looks for the offset that differs.
-	if code == 0 && !strings.Contains(r.Output(t, "us-east"), "rewriting a damaged block file") {
+	if code == 0 && !strings.Contains(r.Output(t, "us-east"), restoredText) {
 		t.Fatalf("verify did not find the corrupt entry:\n%s", out)
 	}
 	awaitLogged(t, r, "us-east", restoredText+"eu-west")
@@ -227,7 +233,7 @@ func TestSlowVerifyReadsTheDisk(t *testing.T) {
 	verified(t, r)
 }
 
-// One corrupt entry is in a sealed block in the middle of the log, and one is in the newest file.
+// One corrupt entry is in a sealed block in the middle of the log, and one is after the last seal.
 func TestSlowScrubberReadsTheDisk(t *testing.T) {
 	const entries = 4200
 	r, disk := startOnVolume(t, "ext4", func(c *configs.Config) { c.Scrub.Rate = 100 << 20 }, "eu-west")
@@ -237,10 +243,10 @@ func TestSlowScrubberReadsTheDisk(t *testing.T) {
 	// A round begins at each start, and reads only the blocks that are sealed by then.
 	awaitCommandText(t, r, "eu-west", "4,096", true, "log", "ls")
 	shutDown(t, r, "us-east")
-	disk.corruptOnDevice(t, 2500)
-	disk.corruptOnDevice(t, 4150)
+	corrupt := []geo.Range{disk.corruptOnDevice(t, 2500), disk.corruptOnDevice(t, 4150)}
 	r.Restart(t, "us-east")
-	awaitLogged(t, r, "us-east", "corrupt=2500")
-	awaitLogged(t, r, "us-east", "corrupt=4150")
+	for _, offsets := range corrupt {
+		awaitLogged(t, r, "us-east", restoredText+"eu-west: "+geo.Ranges{offsets}.Offsets())
+	}
 	awaitRepaired(t, r, h, entries, "us-east")
 }
