@@ -26,6 +26,7 @@ type inode struct {
 	syncedNames map[string]*inode
 
 	appendOnly  bool      // only the sizes of the file are recorded
+	padded      bool      // an append-only file has zeros after its data, which the next appends overwrite
 	replacement bool      // the file's first name had belonged to another file
 	named       bool      // a sync of a directory has stored a name of the file, so a later rename cannot lose it
 	synchronous bool      // the file was opened with O_SYNC
@@ -35,10 +36,11 @@ type inode struct {
 
 // version is the state of an inode from a given time on.
 type version struct {
-	at    time.Time // zero in the first scan
-	size  int64
-	pages [][]byte
-	names map[string]*inode
+	at      time.Time // zero in the first scan
+	size    int64
+	padding int64 // the zeros at the end of a padded file
+	pages   [][]byte
+	names   map[string]*inode
 }
 
 func (n *inode) latest() version {
@@ -92,7 +94,12 @@ func (n *inode) recordFile(now time.Time) error {
 		current.size = int64(len(data))
 		current.pages = paginate(data, last.pages)
 	}
-	if len(n.versions) == 0 || current.size != last.size || !slices.EqualFunc(current.pages, last.pages, bytes.Equal) {
+	if n.padded {
+		if current.padding, err = trailingZeros(n.path, current.size); err != nil {
+			return err
+		}
+	}
+	if len(n.versions) == 0 || current.size != last.size || current.padding != last.padding || !slices.EqualFunc(current.pages, last.pages, bytes.Equal) {
 		n.add(current)
 	}
 	if n.syncPending {
@@ -100,6 +107,27 @@ func (n *inode) recordFile(now time.Time) error {
 		n.synced = n.latest().at
 	}
 	return nil
+}
+
+// trailingZeros counts the zeros that precede an offset of a file.
+func trailingZeros(path string, end int64) (zeros int64, _ error) {
+	file, err := os.Open(path)
+	if err != nil {
+		return 0, err
+	}
+	defer file.Close()
+	for zeros < end {
+		block := make([]byte, min(end-zeros, 16<<10))
+		if _, err := file.ReadAt(block, end-zeros-int64(len(block))); err != nil {
+			return 0, err
+		}
+		data := len(bytes.TrimRight(block, "\x00"))
+		zeros += int64(len(block) - data)
+		if data > 0 {
+			break
+		}
+	}
+	return zeros, nil
 }
 
 // paginate splits data into pages, and shares those that are unchanged.

@@ -25,9 +25,11 @@ const (
 	maxSyncCopy = 1 << 20
 )
 
-// appendOnlyExtensions are those of WAL files, segments and JetStream's block files. Their size is recorded at each sync, however large
-// they are, so no later write counts as synced.
-var appendOnlyExtensions = []string{".wal", ".log", ".blk"}
+// isAppendOnly reports whether a file is a WAL file, a segment, the ballast or one of JetStream's block files. Only the end of its data is
+// recorded, but at each sync, however large it is. So no later write counts as synced.
+func isAppendOnly(name string) bool {
+	return name == "ballast" || slices.Contains([]string{".wal", ".log", ".blk"}, filepath.Ext(name))
+}
 
 // recorder keeps the history of a data directory so that PowerCut can roll it back. It records a version of each file and directory
 // at every scan that finds it changed, and at every sync that interceptSyncs reports. A hard link to each file keeps replaced and
@@ -184,7 +186,9 @@ func (r *recorder) track(path, name string, now time.Time) (*inode, error) {
 		return known, nil
 	}
 	r.inodes[n.number] = n
-	n.appendOnly = slices.Contains(appendOnlyExtensions, filepath.Ext(name))
+	name = strings.TrimSuffix(name, ".tmp") // a WAL file is renamed after its first sync
+	n.appendOnly = isAppendOnly(name)
+	n.padded = filepath.Ext(name) == ".wal"
 	return n, ignoreNotExist(r.record(n, now))
 }
 

@@ -200,9 +200,9 @@ func TestFirstRecordsInADataDirectorySurviveAPowerCut(t *testing.T) {
 	}
 }
 
-// The WAL overwrites zeros, and calls fdatasync. In the second round, its file is too large to be read at each sync.
+// The WAL overwrites zeros, and calls fdatasync. The unsynced record either fits into those zeros, or extends the file.
 func TestPowerCutUndoesUnsyncedRecordsOfAWAL(t *testing.T) {
-	for _, size := range []int{1000, 2 * maxSyncCopy} {
+	for size, unsynced := range map[int]int{1000: 20_000, 2 * maxSyncCopy: 20_000, 2000: 100_000} {
 		r := newRecording(t, "")
 		options := wal.Options{FS: vfs.OS(r.data), Dir: "wal"}
 		entry := func(index uint64, size int) []*raftpb.Entry {
@@ -214,11 +214,9 @@ func TestPowerCutUndoesUnsyncedRecordsOfAWAL(t *testing.T) {
 			if w, err = wal.Create(options, wal.Position{}, nil); err != nil {
 				return err
 			}
-			return errors.Join(w.Save(nil, entry(1, size)), w.Sync(), w.Save(nil, entry(2, 1000)), w.Sync())
+			return errors.Join(w.Save(nil, entry(1, size)), w.Sync(), w.Save(nil, entry(2, 1000)), w.Sync(), w.Save(nil, entry(3, unsynced)))
 		})
 		defer w.Close()
-		r.scan(time.Now())
-		must.NoError(t, w.Save(nil, entry(3, 20_000)))
 		r.powerCut(1, time.Now(), began, false)
 
 		reopened, recovered, err := wal.Open(options, wal.Position{})

@@ -22,6 +22,7 @@ import (
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -93,7 +94,7 @@ func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand
 	t.Helper()
 	measured := time.Now()
 	loseTail := markTail(t, r.site(t, origin))
-	var end uint64 // read after the sizes, so those cover no later offset
+	var end uint64 // read after the files, so those cover no later offset
 	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
 		end, err = load.end(ctx, origin, origin)
 		return err
@@ -111,33 +112,27 @@ func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand
 // now on. PowerCut alone may lose nothing of a log with flush: async, which is synced within a fraction of a second.
 func markTail(t *testing.T, s *site) (lose func()) {
 	t.Helper()
-	files := filepath.Join(logstore.Dir(s.data), "local", "wal", "*")
-	before := fileSizes(t, files)
+	revertMark := saveWALFiles(t, s, "synced") // first, so that it claims no record that is not saved
+	revertRecords := saveWALFiles(t, s, "*.wal")
 	return func() {
-		for path, size := range fileSizes(t, files) {
-			if err := os.Truncate(path, min(size, before[path])); err != nil {
-				t.Fatal(err)
-			}
-		}
+		revertMark()
+		revertRecords()
 	}
 }
 
-// fileSizes returns the sizes of the files that match a pattern, by path.
-func fileSizes(t *testing.T, pattern string) map[string]int64 {
+// saveWALFiles returns a function that reverts the matching files of that WAL to their current contents. It empties newer ones.
+func saveWALFiles(t *testing.T, s *site, pattern string) (revert func()) {
 	t.Helper()
-	paths, err := filepath.Glob(pattern)
-	if err != nil {
-		t.Fatal(err)
+	pattern = filepath.Join(logstore.Dir(s.data), "local", "wal", pattern)
+	saved := map[string][]byte{}
+	for _, path := range must.Get(filepath.Glob(pattern))(t) {
+		saved[path], _ = os.ReadFile(path) // a checkpoint may have removed it
 	}
-	sizes := map[string]int64{}
-	for _, path := range paths {
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
+	return func() {
+		for _, path := range must.Get(filepath.Glob(pattern))(t) {
+			must.NoError(t, os.WriteFile(path, saved[path], 0o600))
 		}
-		sizes[path] = info.Size()
 	}
-	return sizes
 }
 
 // hammer publishes to a region's log on several connections, without waiting for acknowledgements, until stop is

@@ -137,30 +137,31 @@ func (b *rollback) restoreContents(file *inode, at time.Time, inJetStream bool) 
 	if !file.appendOnly {
 		return b.rewrite(file, slices.Concat(was.pages...))
 	}
-	if was.size >= info.Size() {
+	end, current := was.size-was.padding, file.latest()
+	if end >= current.size-current.padding {
 		return nil
 	}
 	b.files++
-	if !inJetStream && b.rng.IntN(3) == 0 {
-		return b.tear(file, was.size, info.Size())
+	if !inJetStream && b.rng.IntN(3) == 0 { // the size and some of the sectors have reached the disk
+		return b.tear(file.path, end, info.Size())
 	}
-	return os.Truncate(file.path, was.size)
+	return errors.Join(os.Truncate(file.path, end), os.Truncate(file.path, was.size))
 }
 
-// tear keeps the size of a file, but not all sectors that were appended between two sizes. The others read as zeros.
-func (b *rollback) tear(file *inode, from, to int64) error {
-	torn, err := os.OpenFile(file.path, os.O_WRONLY, 0)
+// tear clears half of the sectors of a file, as far as they are between two offsets.
+func (b *rollback) tear(path string, from, to int64) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
 	if err != nil {
 		return err
 	}
 	for from < to && err == nil {
 		end := min(from-from%atomicWrite+atomicWrite, to)
 		if b.rng.IntN(2) == 0 {
-			_, err = torn.WriteAt(make([]byte, end-from), from)
+			_, err = file.WriteAt(make([]byte, end-from), from)
 		}
 		from = end
 	}
-	return errors.Join(err, torn.Close())
+	return errors.Join(err, file.Close())
 }
 
 // rewrite gives a file its old size and contents. In half of the files, some overwritten sectors keep their new contents.

@@ -1,6 +1,7 @@
 package chaos
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"os"
@@ -170,7 +171,7 @@ func TestFileCutShortAfterKillReusesNoOffset(t *testing.T) {
 	fill(t, r, holeHistory(), 1, 50)
 	r.Kill(t, "us-east")
 	files, _ := filepath.Glob(filepath.Join(logstore.Dir(r.site(t, "us-east").data), "local", "wal", "*.wal")) // the pattern is valid
-	editFile(t, files[len(files)-1], func(data []byte) []byte { return data[:(len(data)-100)|1] })
+	editFile(t, files[len(files)-1], func(data []byte) []byte { return data[:len(bytes.TrimRight(data, "\x00"))-100] })
 	r.Restart(t, "us-east")
 	if offset := nextOffset(t, r); offset <= 50 {
 		t.Errorf("I4: offset %d was acknowledged again", offset)

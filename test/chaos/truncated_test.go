@@ -15,7 +15,7 @@ func TestFileCutAtRecordAfterKillReusesNoSyncedOffset(t *testing.T) {
 	r := StartRegions(t, Options{Regions: []string{"us-east"}})
 	h := holeHistory()
 	fill(t, r, h, 1, 49)
-	loseTail := markTail(t, r.site(t, "us-east"))
+	loseTail := saveWALFiles(t, r.site(t, "us-east"), "*.wal")
 	fill(t, r, h, 50, 50)
 	r.Kill(t, "us-east")
 	loseTail()

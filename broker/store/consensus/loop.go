@@ -30,7 +30,9 @@ func (m *Member) Tick(now time.Time) {
 	m.Shard.Tick(now)
 	maps.DeleteFunc(m.peers, func(_ uint64, p peer) bool { return m.ticks-p.tick > electionTicks })
 	if !m.frozen() {
-		m.node.Tick()
+		if m.pacer.tick(m.ticks, m.node.BasicStatus().Lead != raft.None) {
+			m.node.Tick()
+		}
 		m.sendHeld()
 		m.tickLeader()
 		m.tickCopier()
@@ -109,6 +111,7 @@ func (m *Member) receive(msg *message) error {
 }
 
 func (m *Member) receiveRaft(msg *message) error {
+	m.pacer.heard = true
 	rm := msg.raft
 	t := rm.GetType()
 	isFromLeader := t == raftpb.MsgApp || t == raftpb.MsgHeartbeat || t == raftpb.MsgSnap
@@ -145,6 +148,9 @@ func (m *Member) receiveRaft(msg *message) error {
 func (m *Member) handleReady() error {
 	rd := m.node.Ready()
 	m.checkLeadership()
+	if slices.ContainsFunc(rd.Messages, func(rm *raftpb.Message) bool { return rm.GetType() == raftpb.MsgPreVote }) {
+		m.pacer.campaigned()
+	}
 	for _, rm := range rd.Messages {
 		if mayPrecedeSync(rm) {
 			m.sendRaft(rm)

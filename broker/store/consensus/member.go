@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	// An election begins after electionTicks to twice as many without a leader.
+	// An election begins after electionTicks to twice as many without a leader, unless the pacer has slowed Raft down.
 	electionTicks = 5
 	// maxAppendBytes limits an append message, unless it has one entry.
 	maxAppendBytes = 1 << 20
@@ -84,6 +84,7 @@ type Member struct {
 	peers map[uint64]peer
 	now   time.Time
 	ticks uint64
+	pacer pacer
 	// quietTicks counts the ticks since the last message of a leader.
 	quietTicks int
 	// held has, for some followers, an append without entries.

@@ -256,6 +256,33 @@ func (e *Engine) locate(ctx context.Context, name string) (leader string, fence 
 	return "", 0, errNoLeader(name)
 }
 
+// search is a call of locate. Its fields are valid once done is closed.
+type search struct {
+	done   chan struct{}
+	leader string
+	err    error
+}
+
+// locateOnce is like locate, but concurrent callers share one survey. While a shard has no leader, all of its requests keep retrying.
+// With a survey each, they would delay the votes on a busy broker, and thereby prevent the election that they wait for.
+func (e *Engine) locateOnce(ctx context.Context, name string) (leader string, _ error) {
+	own := &search{done: make(chan struct{})}
+	stored, isRunning := e.searches.LoadOrStore(name, own)
+	if !isRunning {
+		own.leader, _, own.err = e.locate(ctx, name)
+		e.searches.Delete(name)
+		close(own.done)
+		return own.leader, own.err
+	}
+	running := stored.(*search)
+	select {
+	case <-running.done:
+		return running.leader, running.err
+	case <-ctx.Done():
+		return "", errNoLeader(name)
+	}
+}
+
 // forward makes one attempt to have the leader of c.Shard execute c.
 func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
 	if c.Op == opRead {
@@ -263,7 +290,7 @@ func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
 			return result, err
 		}
 	}
-	leader, _, err := e.locate(ctx, c.Shard)
+	leader, err := e.locateOnce(ctx, c.Shard)
 	if err != nil {
 		return reply{}, err
 	}

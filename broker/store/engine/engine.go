@@ -31,6 +31,8 @@ type Engine struct {
 	moves sync.Map
 	// located has the last leader that locate has found for each shard, and followerEnds the last inventory.Ends of each broker.
 	located, followerEnds sync.Map
+	// searches has the running search for the leader of each shard.
+	searches sync.Map
 	// behind names the shard that catchUp waits for, or is nil.
 	behind  atomic.Pointer[string]
 	stalled atomic.Bool
