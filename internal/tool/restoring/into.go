@@ -202,6 +202,9 @@ func (c Config) fill(ctx context.Context, nodes []*configs.Config, withLedger bo
 		return nil, err
 	}
 	found, err = c.restoreAll(ctx, brokers, streams, p)
+	if err == nil {
+		err = c.applyPatches(ctx, brokers[0], p)
+	}
 	if err != nil || !withLedger {
 		return found, err
 	}
@@ -263,13 +266,11 @@ func (c Config) commit(data, stagingPath string) error {
 			return err
 		}
 	}
-	if broker.UsesEngine {
-		if err := os.Rename(logstore.Dir(stagingPath), logstore.Dir(data)); err != nil {
-			return err
-		}
-		if err := sys.Fsync(data); err != nil {
-			return err
-		}
+	if err := os.Rename(logstore.Dir(stagingPath), logstore.Dir(data)); err != nil {
+		return err
+	}
+	if err := sys.Fsync(data); err != nil {
+		return err
 	}
 	if err := os.Rename(filepath.Join(stagingPath, jetStreamDir), filepath.Join(data, jetStreamDir)); err != nil {
 		return err

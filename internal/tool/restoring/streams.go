@@ -1,16 +1,19 @@
 package restoring
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
+	"log/slog"
 	"slices"
 	"time"
 
 	"geomq/broker"
 	"geomq/broker/log/snapshot"
+	"geomq/broker/upgrade/patches"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -36,7 +39,7 @@ type stream struct {
 func (c Config) streams(cfg *configs.Config, withLedger bool) (ordered []*stream, err error) {
 	var left []*stream
 	for _, from := range c.Index.Streams {
-		if from.Slave != "" || (from.Name == logs.LedgerStream && !withLedger) {
+		if from.Slave != "" || isPatches(&from) || (from.Name == logs.LedgerStream && !withLedger) {
 			continue
 		}
 		s := &stream{Stream: from}
@@ -143,10 +146,7 @@ func (c Config) restoreAll(ctx context.Context, brokers []*broker.Broker, stream
 	var restored []*stream
 	for i, s := range streams {
 		p.Stream = s.String()
-		to := brokers[0].Archives()
-		if broker.UsesEngine { // a single copy stays at the broker that restores it
-			to = brokers[i%len(brokers)].Archives()
-		}
+		to := brokers[i%len(brokers)].Archives() // a single copy stays at the broker that restores it
 		err := to.Restore(ctx, s.Stream.Stream, c.counted(c.messages(ctx, s), s, p))
 		if err == nil {
 			restored = append(restored, s)
@@ -179,6 +179,23 @@ func (c Config) restoreAll(ctx context.Context, brokers []*broker.Broker, stream
 		}
 	}
 	return found, nil
+}
+
+func isPatches(s *backup.Stream) bool { return s.Name == patches.Stream && s.Role == saved.Journal }
+
+// applyPatches corrects the restored logs with the patches that a backup of an earlier release may have.
+func (c Config) applyPatches(ctx context.Context, b *broker.Broker, p *backup.Progress) error {
+	for i := range c.Index.Streams {
+		s := &c.Index.Streams[i]
+		if !isPatches(s) {
+			continue
+		}
+		if err := patches.Apply(ctx, b.Store(), backup.Messages(ctx, c.Store, s), cmp.Or(c.Log, slog.Default())); err != nil {
+			return fmt.Errorf("restore %s: %w", s, err)
+		}
+		p.Messages += s.Messages
+	}
+	return nil
 }
 
 // expiry describes the messages that are beyond the stream's age limit.
