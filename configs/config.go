@@ -284,9 +284,12 @@ type Log struct {
 	Regions []geo.Region
 	Mode    Mode
 	// Copies is the replication factor for ModeSync, 3 or 5. Zero means Broker.Copies.
-	Copies    int
-	Flush     Flush
-	Retention Retention
+	Copies int
+	Flush  Flush
+	// ConfirmsSynced is set if the file names flush: sync explicitly. Only replicas that sync then count for Confirm. The default does
+	// not demand that, because a region of 0.5.0 does not sync by default.
+	ConfirmsSynced bool
+	Retention      Retention
 	// DedupeWindow is how long a broker remembers Nats-Msg-Id values. It stays zero if it is not set, because only a value that
 	// is set also limits the time in which groups compare copies. See EffectiveDedupeWindow.
 	DedupeWindow time.Duration

@@ -105,7 +105,7 @@ logs:
 			Failback: FailbackManual, HomeAfter: time.Minute},
 		Own: Own{MaxBytes: 5 * gib, Flush: FlushAsync}, Status: Status{Tolerance: 30 * time.Second},
 		Logs: []Log{
-			{Name: "A", Topics: []geo.Topic{"a.>", "b"}, Regions: []geo.Region{"us-east"}, Mode: ModeSingle, Flush: FlushSync,
+			{Name: "A", Topics: []geo.Topic{"a.>", "b"}, Regions: []geo.Region{"us-east"}, Mode: ModeSingle, Flush: FlushSync, ConfirmsSynced: true,
 				Retention: Retention{MaxAge: 14 * 24 * time.Hour, MaxBytes: 1 << 30, MaxEntries: 9}, DedupeWindow: 24 * time.Hour,
 				MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 4, Key: Key{Token: 2}},
 			{Name: "B", Topics: []geo.Topic{"c"}, Regions: []geo.Region{"eu-west", "us-east"}, Mode: ModeSync, Flush: FlushSync,
@@ -205,6 +205,7 @@ func TestEveryFieldIsInTheReference(t *testing.T) {
 	delete(want, "logs[].home") // only for buckets, which are not in the file
 	delete(want, "logs[].history")
 	delete(want, "logs[].confirm.lost_regions") // set by WithRegions
+	delete(want, "logs[].confirms_synced")      // set by logs[].flush
 	delete(want, "link.always_zstd")            // set by link.compression
 	got := map[string]bool{}
 	for _, f := range Reference() {
@@ -285,6 +286,22 @@ func TestExplicitZstdDiffersFromTheDefault(t *testing.T) {
 			}
 			if c.Link.Compression != CompressionZstd || c.Link.AlwaysZstd != want {
 				t.Errorf("%+v from:\n%s", c.Link, data)
+			}
+			data, _ = c.Marshal() // Parse fails after an error
+		}
+	}
+}
+
+func TestOnlyAnExplicitFlushSyncDemandsSyncedConfirmations(t *testing.T) {
+	for text, want := range map[string]bool{oneLog: false, oneLog + "  flush: sync\n": true} {
+		data := []byte(text)
+		for range 2 { // also after Marshal
+			c, err := Parse(data)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if log := c.Logs[0]; log.Flush != FlushSync || log.ConfirmsSynced != want {
+				t.Errorf("%+v from:\n%s", log, data)
 			}
 			data, _ = c.Marshal() // Parse fails after an error
 		}

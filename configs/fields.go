@@ -172,7 +172,7 @@ func (l *Log) fields() section {
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
 		{"mode", enumOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
 		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
-		{"flush", enumOf(&l.Flush), string(FlushSync), "async: acknowledge from the page cache; sync: after fsync."},
+		{"flush", logFlush{l}, string(FlushSync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h. If it is set below 10m, groups also skip copies from other regions only within it."},
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},

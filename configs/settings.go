@@ -109,6 +109,8 @@ func (s section) settings(path string) (all []Setting) {
 			}
 		case aliases:
 			all = append(all, Setting{Path: at, Value: v.String()})
+		case logFlush:
+			all = append(all, Setting{Path: at, Value: string(v.log.Flush)})
 		case optionalFlag:
 			all = append(all, Setting{Path: at, Value: v.flag.encode().Value})
 		case optionalInteger:

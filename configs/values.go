@@ -84,6 +84,21 @@ func (c linkCompression) encode() *yaml.Node {
 	return enumOf(&c.link.Compression).encode()
 }
 
+// logFlush is a log's flush, whose default differs from an explicit sync.
+type logFlush struct{ log *Log }
+
+func (f logFlush) decode(d *decoder, path string, n *yaml.Node) {
+	enumOf(&f.log.Flush).decode(d, path, n)
+	f.log.ConfirmsSynced = f.log.Flush == FlushSync
+}
+
+func (f logFlush) encode() *yaml.Node {
+	if f.log.Flush == FlushSync && !f.log.ConfirmsSynced {
+		return nil
+	}
+	return enumOf(&f.log.Flush).encode()
+}
+
 var booleans = map[string]bool{
 	"true": true, "yes": true, "on": true, "1": true,
 	"false": false, "no": false, "off": false, "0": false,

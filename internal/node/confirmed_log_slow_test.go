@@ -85,8 +85,10 @@ func TestSlowReplicaWithoutFlushDoesNotConfirm(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) {
 		withConfirm(c)
+		c.Logs[0].Flush = configs.FlushAsync
 		if c.Region == "us-east" {
 			c.Logs[0].Flush = configs.FlushSync
+			c.Logs[0].ConfirmsSynced = true
 		}
 	}, "us-east", "eu-west")
 	w.publishConfirmed(w.client("eu-west"), "first", "us-east")

@@ -82,6 +82,7 @@ func TestConfirmedLog(t *testing.T) {
 		withRocketMQ(c)
 		withConfirm(c)
 		c.Logs[0].Flush = configs.FlushSync
+		c.Logs[0].ConfirmsSynced = true
 	}, "us-east", "eu-west")
 	js := w.client("us-east")
 	first := w.publishConfirmed(js, "first", "eu-west")

@@ -90,6 +90,7 @@ func withLogRegionsOf(running, file *configs.Config) []configs.Log {
 			next.Logs[at].Regions = log.Regions
 			next.Logs[at].MaxUnreplicated = log.MaxUnreplicated // like Confirm, it is limited by the number of regions
 			next.Logs[at].Confirm = log.Confirm
+			next.Logs[at].ConfirmsSynced = log.ConfirmsSynced && flushes(next.Logs[at])
 		}
 	}
 	if len(next.Validate()) > 0 {

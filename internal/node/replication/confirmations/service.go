@@ -119,7 +119,7 @@ func (s *Service) configure(q *queue) {
 	next := policy{
 		Confirm: log.Confirm,
 		others:  slices.DeleteFunc(slices.Clone(log.Regions), func(r geo.Region) bool { return r == s.region }),
-		flush:   log.Flush == configs.FlushSync,
+		flush:   log.ConfirmsSynced,
 		silence: max(missedHeartbeats*s.Configured.Link.Heartbeat, time.Second),
 	}
 	s.mu.RLock()
