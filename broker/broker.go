@@ -256,9 +256,6 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.awaitJetStream(ctx); err != nil {
 		return err
 	}
-	if err := b.reports.CheckReleases(ctx, b.cfg.Brokers); err != nil {
-		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
-	}
 	if b.store != nil {
 		if err := b.joinCluster(ctx); err != nil {
 			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
@@ -425,9 +422,6 @@ func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (m
 	}
 	return b.leads().Rebalance(ctx, fit)
 }
-
-// Outdated returns the other brokers of the cluster that run 0.5.0 or an earlier release.
-func (b *Broker) Outdated() []string { return b.reports.Outdated() }
 
 // TakeLead makes this broker the leader of a replicated log.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {

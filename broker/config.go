@@ -159,6 +159,6 @@ func (c Config) embedded() embedded.Config {
 		LeafListen: c.LeafListen, LeafAdvertise: c.LeafAdvertise,
 		MaxPayload: c.MaxPayload, MaxStore: c.MaxStore, SyncAlways: c.SyncStreams,
 		Secret: c.Secret, Shared: c.Secret, PresentedKey: c.Secret, Identity: c.Identity, Verify: c.Verify, Optional: c.Optional, Log: c.Log,
-		Users: c.Users != nil,
+		Users: c.Users != nil, Outdated: c.Conversion.ReportOutdated,
 	}
 }

@@ -140,23 +140,30 @@ func (h *conversionHost) Stop() error {
 // errRegionConverts means that a broker without data has found the other brokers of its cluster converting theirs.
 var errRegionConverts = errors.New("the other brokers are converting their data")
 
-// awaitJetStream waits until JetStream responds. That never happens while the other brokers convert their data, and they wait for this
-// one, so a broker that has lost its disk then prepares to take part at its next start.
+// awaitJetStream waits until JetStream responds. The other brokers may be converting their data, and then wait for this one. A broker
+// that has lost its disk notices that here, and prepares to take part at its next start.
 func (b *Broker) awaitJetStream(ctx context.Context) error {
 	if b.roster == nil || b.roster.Check() == nil || upgrade.InEngine(b.cfg.Data) {
 		return b.engine.Ready(ctx)
 	}
-	waiting, cancel := context.WithCancelCause(ctx)
-	var watch sync.WaitGroup
-	watch.Go(func() {
-		if sys.Poll(waiting, senderInterval, func() bool { return b.hasInterest(upgrade.Subject) }) {
-			cancel(errRegionConverts)
-		}
+	regionConverts := func() bool { return b.hasInterest(upgrade.Subject) }
+	waiting, cancel := context.WithCancel(ctx)
+	var seen bool
+	var tasks sync.WaitGroup
+	tasks.Go(func() {
+		seen = sys.Poll(waiting, senderInterval, regionConverts)
+		cancel()
 	})
 	err := b.engine.Ready(waiting)
-	cancel(nil)
-	watch.Wait()
-	if err != nil && errors.Is(context.Cause(waiting), errRegionConverts) {
+	if err == nil {
+		// If most brokers have lost their disks, JetStream responds without the others. A converting broker subscribes before it
+		// announces itself, so it is noticed by the time that all brokers are known.
+		tasks.Go(func() { b.roster.Run(waiting, b.api.System) })
+		err = b.Await(waiting, "the list of brokers", b.roster.Check)
+	}
+	cancel()
+	tasks.Wait()
+	if seen || regionConverts() {
 		return cmp.Or(upgrade.Attend(b.cfg.Data), errRegionConverts)
 	}
 	return err

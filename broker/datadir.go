@@ -10,9 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
+	"geomq/broker/upgrade"
 	"geomq/geo"
 )
 
@@ -47,7 +47,7 @@ func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
 }
 
 func storedTopics(data string) (map[geo.CommitLog][]geo.Topic, error) {
-	definitions, err := logstore.Definitions(data)
+	definitions, err := upgrade.Definitions(data)
 	if err != nil {
 		return nil, fmt.Errorf("look for the topics of logs: %w", err)
 	}

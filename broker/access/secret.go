@@ -18,7 +18,13 @@ const (
 	Client = "client" // all clients without credentials, in account APP
 	Link   = "link"   // sinks of other regions, in account LinkAccount
 	System = "sys"    // the system account
-	Route  = "route"  // routes between the servers of a cluster
+)
+
+// Route is the user of the routes between the servers of a cluster. Its name changes with each release that cannot share a cluster
+// with its predecessor, so that the two never connect. OutdatedRoute is that of 0.5.0 and earlier.
+const (
+	Route         = "route-2"
+	OutdatedRoute = "route"
 )
 
 // Password derives a user's password from the deployment's secret.

@@ -45,11 +45,6 @@ type message struct {
 	Ends   map[string]geo.Offset `json:"ends"` // by stream
 	// Cursors counts the cursors on the logs that the broker leads.
 	Cursors map[string]int `json:"cursors,omitempty"`
-	// Generation is the sender's value of that constant.
-	Generation int `json:"generation"`
-	// SupportsCursors is always set. A broker that is started beside those of 0.5.0 sends reports until it notices them, and without
-	// this field they would convert the cluster's cursors to JetStream consumers.
-	SupportsCursors bool `json:"supports_cursors"`
 
 	at   time.Time
 	text string

@@ -50,7 +50,7 @@ func (r *reporter) subscribe(s *server.Server) error {
 }
 
 func (r *reporter) send() {
-	report := message{Broker: r.reports.name, Ends: r.api.Parts.LedEnds(), Generation: generation, SupportsCursors: true}
+	report := message{Broker: r.reports.name, Ends: r.api.Parts.LedEnds()}
 	if r.reports.cursors != nil {
 		report.Cursors = r.reports.cursors()
 	}

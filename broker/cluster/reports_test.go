@@ -2,7 +2,6 @@ package cluster
 
 import (
 	"fmt"
-	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -70,21 +69,6 @@ func TestStallEndsOnlyWithALaterReport(t *testing.T) {
 		r.receive(report)
 		if r.Stalled("b") {
 			t.Error("the stall continues although the broker reports without announcing it")
-		}
-	})
-}
-
-func TestBrokerOfThePreviousReleaseIsOutdatedWhileItRuns(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		r := NewReports("a")
-		r.receive([]byte(`{"broker":"b","settled":true,"supports_cursors":true,"batches":true}`))
-		r.receive([]byte(`{"broker":"c","settled":true,"generation":1}`))
-		if got := r.Outdated(); !slices.Equal(got, []string{"b"}) {
-			t.Errorf("the outdated brokers are %v", got)
-		}
-		time.Sleep(stallTimeout)
-		if got := r.Outdated(); len(got) > 0 {
-			t.Errorf("%v are outdated after they have stopped", got)
 		}
 	})
 }

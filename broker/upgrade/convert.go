@@ -14,6 +14,7 @@ import (
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/upgrade/patches"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -33,10 +34,27 @@ type Conversion struct {
 	StoppedCleanly bool
 	// Prepare, if not nil, must durably make earlier releases refuse the data directory.
 	Prepare func() error
+	// Rejoined, if not nil, is called once the Store has started. Its files are no copy from then on, even if the directory was one.
+	Rejoined func() error
+	// TailSafe, if not nil, reports whether a stream is known to have all entries that the earlier release has written to it.
+	TailSafe func(stream string) bool
+	// Waiting, if not nil, is called with the reason why the start may take hours. It may be called concurrently, and after the start.
+	Waiting func(reason string)
 	// Free, if not nil, replaces the query for the free space of the disk.
 	Free func() (int64, error)
 	// Log receives the progress.
 	Log *slog.Logger
+}
+
+// ReportOutdated reports that a broker of the cluster runs 0.5.0 or an earlier release.
+func (c Conversion) ReportOutdated() {
+	c.reportWaiting("another broker of the region runs 0.5.0 or earlier: drain the region, stop all its brokers, and start them with this release")
+}
+
+func (c Conversion) reportWaiting(reason string) {
+	if c.Waiting != nil {
+		c.Waiting(reason)
+	}
 }
 
 // Config configures a conversion. See broker.Config for the fields.
@@ -64,6 +82,7 @@ type Host interface {
 // the region have done so. The caller must hold the directory's lock.
 func Convert(ctx context.Context, cfg Config, host Host) error {
 	began := time.Now()
+	cfg.reportWaiting("the node converts the data of an earlier release, for which all brokers of its cluster must run this one; its log shows the progress")
 	if err := begin(cfg.Data, cfg.StoppedCleanly); err != nil {
 		return err
 	}
@@ -98,6 +117,12 @@ func (c *conversion) run(ctx context.Context) (err error) {
 	}
 	if err := c.cfg.await(ctx, c.host.Join); err != nil {
 		return err
+	}
+	// Otherwise every start of a copied directory would discard the members' IDs again, and the shards would count as lost.
+	if c.cfg.Rejoined != nil {
+		if err := c.cfg.Rejoined(); err != nil {
+			return err
+		}
 	}
 	if c.rounds, err = openRounds(ctx, c.cfg, c.store); err != nil {
 		return err
@@ -141,6 +166,9 @@ func (c *conversion) runRound(ctx context.Context) error {
 		return err
 	}
 	if err := c.fillDamage(ctx, p); err != nil {
+		return err
+	}
+	if err := c.applyPatches(ctx, p); err != nil {
 		return err
 	}
 	if err := c.prepare(p); err != nil {
@@ -202,11 +230,20 @@ func (c *conversion) imageOf(p *plan, name string) logstore.Image {
 	if isJournal(name) {
 		return p.journalImage(name)
 	}
-	image, err := p.logImage(name)
+	image, err := p.logImage(name, c.mayHaveLostWrites(name))
 	if err != nil {
 		c.cfg.Log.Error("some consumers could not be converted; groups continue at their last known positions, and clients must create their own consumers again", "error", err)
 	}
 	return image
+}
+
+// mayHaveLostWrites reports whether a merged view of a standalone broker may lack its newest entries. The node assumes that a view is
+// synced if its log is, which the earlier release did not do by default. A log's checkpoint records that, but a view has none.
+func (c *conversion) mayHaveLostWrites(name string) bool {
+	if _, notLog := geo.ParseCommitLog(name); notLog == nil {
+		return false
+	}
+	return c.cfg.Brokers <= 1 && c.cfg.TailSafe != nil && !c.cfg.TailSafe(name)
 }
 
 // importImage tries again if an earlier round has left a part that has lost entries.
@@ -309,6 +346,15 @@ func (c *conversion) fillDamage(ctx context.Context, p *plan) error {
 		}
 	}
 	return nil
+}
+
+// applyPatches corrects the entries of logs, if this broker has the best copy of their patches.
+func (c *conversion) applyPatches(ctx context.Context, p *plan) error {
+	copies := p.copies[patches.Stream]
+	if len(copies) == 0 || copies[0].Broker != c.cfg.Broker {
+		return nil
+	}
+	return c.repeat(ctx, func() error { return patches.Apply(ctx, c.store, c.own.files[patches.Stream].Read(ctx), c.cfg.Log) })
 }
 
 // prepare readies the data directory for the commit.

@@ -2,8 +2,10 @@ package upgrade
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -15,6 +17,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -32,10 +35,12 @@ import (
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
 	"geomq/broker/upgrade/filestore"
+	"geomq/broker/upgrade/patches"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
+	"geomq/mirror"
 )
 
 var (
@@ -116,7 +121,7 @@ func (b *oldBroker) convert(cfg Config) error {
 	}
 	cfg.Data = b.data
 	cfg.Broker = "us-east-1"
-	cfg.Log = discard
+	cfg.Log = cmp.Or(cfg.Log, discard)
 	return Convert(b.t.Context(), cfg, soloHost{store: newStore(b.data)})
 }
 
@@ -320,6 +325,103 @@ func TestConsumersBecomeCursors(t *testing.T) {
 	}
 }
 
+// addPatch stores a patch for the first block of ORDERS, as 0.5.0 did.
+func (b *oldBroker) addPatch(drop geo.Offset, entries ...entry.Entry) {
+	fields := [][]byte{fmt.Appendf(nil, `{"version":1,"block":0,"part":0,"of":1,"drop":[%d]}`, drop)}
+	for _, e := range entries {
+		var packer mirror.Packer
+		packer.Add(&e)
+		fields = append(fields, mirror.Encode(nil, packer.Pack(mirror.Zstd)))
+	}
+	var part []byte
+	for _, field := range fields {
+		part = append(binary.AppendUvarint(part, uint64(len(field))), field...)
+	}
+	b.create(patches.Stream, "journal", "geomq.j.*")
+	b.publish("geomq.j.ORDERS%40us-east%2F0%2Fa-1%2F0", string(part))
+	b.publish("geomq.j.ORDERS%40us-east%2F0", `{"id":"a-1","parts":1}`)
+	b.publish("geomq.j.ORDERS%40us-east%2F1", `{"id":"its-part-is-lost","parts":1}`)
+	b.publish("geomq.j.GONE%40us-east%2F0", `{"id":"empty","parts":0}`)
+}
+
+func TestPatchesCorrectTheirLog(t *testing.T) {
+	b := newOldBroker(t)
+	b.publish("orders.a", "1", "2", "<unreadable>", "altered", "surplus", "6")
+	patched := func(offset geo.Offset) entry.Entry {
+		return entry.Entry{Offset: offset, Time: 42, Subject: []byte("orders.a"), Body: []byte("patched")}
+	}
+	b.addPatch(5, patched(3), patched(4), patched(9))
+	b.stop()
+	path := filepath.Join(datadir.Stream(b.data, orders.Stream()), "msgs", "1.blk")
+	must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("<un"), []byte("..."), 1), 0o600))
+
+	store := b.converted(Config{})
+	if got, want := describe(t, store), "1=1 2=2 3=patched 4=patched 6=6 hole:5"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if slices.Contains(store.Streams(), patches.Stream) {
+		t.Error("the patches have become a journal")
+	}
+}
+
+func TestViewThatWasNotSyncedIsUnclean(t *testing.T) {
+	b := newOldBroker(t)
+	view := must.Get(geo.ParseLogOrView("ORDERS@all"))(t)
+	b.create(view.Stream(), "replica", "view")
+	b.stop()
+	store := b.converted(Config{Conversion: Conversion{TailSafe: func(string) bool { return false }}})
+	if !store.Unclean(view) || store.Unclean(orders) {
+		t.Errorf("unclean is %t for the view, and %t for the log, whose checkpoint decides", store.Unclean(view), store.Unclean(orders))
+	}
+}
+
+func TestDefinitionsAreKnownBeforeAndAfterTheConversion(t *testing.T) {
+	b := newOldBroker(t)
+	b.stop()
+	check := func(when string) {
+		if got := must.Get(Definitions(b.data))(t); len(got) != 1 || got[orders].Subjects[0] != "orders.>" {
+			t.Errorf("%s: the definitions are %v", when, got)
+		}
+	}
+	check("before")
+	must.NoError(t, b.convert(Config{}))
+	check("after")
+}
+
+func TestSmallDiskIsRefusedBeforeAnyLogIsWritten(t *testing.T) {
+	b := newOldBroker(t)
+	random := make([]byte, 512<<10)
+	rand.Read(random)
+	b.publish("orders.a", slices.Repeat([]string{string(random)}, 8)...)
+	b.stop()
+	withFree := func(megabytes int64) Config {
+		return Config{Conversion: Conversion{Free: func() (int64, error) { return reserveBytes + megabytes<<20, nil }}}
+	}
+	err := b.convert(withFree(3))
+	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "about 516 MiB are needed") {
+		t.Errorf("without room for 4 MiB: %v", err)
+	}
+	if logs := must.Get(logstore.Definitions(b.data))(t); len(logs) > 0 {
+		t.Errorf("the refused conversion has written %v", logs)
+	}
+	must.NoError(t, b.convert(withFree(5)))
+}
+
+func TestProgressIsLoggedEveryFewSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged strings.Builder
+		m := newMeter(slog.New(slog.NewTextHandler(&logged, nil)), "converting", 1000e6)
+		for range 7 {
+			time.Sleep(time.Second)
+			m.add(50e6)
+		}
+		lines := slices.Collect(strings.Lines(logged.String()))
+		if len(lines) != 2 || !strings.Contains(lines[0], "megabytes=1000") || !strings.Contains(lines[1], "percent=25 megabytes_per_second=50 time_left=15s") {
+			t.Errorf("the log has %q", lines)
+		}
+	})
+}
+
 func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 	type copyOf struct {
 		last, end, messages int
@@ -351,7 +453,7 @@ func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 			inventories[own.Broker] = &inventory{copies: []*streamCopy{own}}
 		}
 		p := must.Get(newPlan(inventories, c.unsettled))(t)
-		image := must.Get(p.logImage(orders.Stream()))(t)
+		image := must.Get(p.logImage(orders.Stream(), false))(t)
 		if source := p.copies[orders.Stream()][0].Broker; source != c.source || image.Unclean != c.unclean {
 			t.Errorf("%s: the source is %s, and unclean is %t", c.name, source, image.Unclean)
 		}

@@ -12,10 +12,13 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade/filestore"
+	"geomq/geo"
 	"geomq/internal/sys"
 )
 
@@ -98,6 +101,29 @@ func Attend(data string) error { return begin(data, true) }
 func InEngine(data string) bool {
 	files, _ := os.ReadDir(logstore.Dir(data)) // usually absent
 	return len(files) > 0 && !exists(marker(data, convertingFile))
+}
+
+// Definitions is like logstore.Definitions, but also reads a data directory that has yet to be converted.
+func Definitions(data string) (map[geo.CommitLog]*server.StreamConfig, error) {
+	if InEngine(data) {
+		return logstore.Definitions(data)
+	}
+	all := map[geo.CommitLog]*server.StreamConfig{}
+	for _, dir := range oldStreams(data) {
+		id, notLog := geo.ParseLogOrView(dir.Name())
+		if notLog != nil {
+			continue
+		}
+		meta, err := filestore.ReadMeta(string(dir), spareOf(data, dir.Name()))
+		if errors.Is(err, filestore.ErrCorrupt) { // the conversion reports it, unless another broker has a copy
+			continue
+		}
+		if err != nil {
+			return nil, err
+		}
+		all[id] = &meta.Config
+	}
+	return all, nil
 }
 
 // OldBytes returns the size of the old streams.

@@ -18,6 +18,7 @@ import (
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade/filestore"
+	"geomq/broker/upgrade/patches"
 	"geomq/geo"
 )
 
@@ -71,8 +72,9 @@ func isLog(stream string) bool {
 	return err == nil
 }
 
+// isJournal reports whether a stream is a journal that is imported as it is.
 func isJournal(stream string) bool {
-	return !isLog(stream) && stream != jsapi.CursorsStream && !strings.HasPrefix(stream, jsapi.SharedSeals)
+	return !isLog(stream) && stream != jsapi.CursorsStream && stream != patches.Stream && !strings.HasPrefix(stream, jsapi.SharedSeals)
 }
 
 // has reports whether the engine is to have a stream.
@@ -113,17 +115,17 @@ func (p *plan) lacksTail(name string) bool {
 }
 
 // logImage returns the image of a log or view. The error says which of its consumers are left out.
-func (p *plan) logImage(name string) (logstore.Image, error) {
+func (p *plan) logImage(name string, unclean bool) (logstore.Image, error) {
 	copies := p.copies[name]
 	best := copies[0]
 	// The copies are in the order of their entries, and a later change of the metadata need not add one.
 	newest := slices.MaxFunc(copies, func(a, b *streamCopy) int {
 		return cmp.Or(cmp.Compare(a.Offsets.Last, b.Offsets.Last), a.Modified.Compare(b.Modified))
 	})
-	image := logstore.Image{Config: newest.Config, Created: best.Created, Offsets: best.Offsets}
+	image := logstore.Image{Config: newest.Config, Created: best.Created, Offsets: best.Offsets, Unclean: unclean}
 	image.Damaged = geo.Minus(best.Damaged, explained(&newest.Config))
 	if role, _ := streams.RoleOf(&image.Config); role == streams.Origin {
-		image.Unclean = p.lacksTail(name) || (p.mayLackTails && image.Config.Replicas > 1)
+		image.Unclean = unclean || p.lacksTail(name) || (p.mayLackTails && image.Config.Replicas > 1)
 	}
 	stored, err := cursors.DecodeStored(best.Created, p.cursors[name])
 	for _, c := range consumersOf(copies) {

@@ -11,7 +11,6 @@ import (
 
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
-	"geomq/broker/upgrade"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
@@ -121,9 +120,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
-	cfg.Conversion = upgrade.Conversion{
-		StoppedCleanly: n.shared.DataDir.Marker.Previous().Clean, Prepare: func() error { return topology.Save(n.config()) }, Log: n.log,
-	}
+	cfg.Conversion = n.conversion()
 	cfg.HasStandbys = n.cfg.Broker.Elects()
 	cfg.PublishLatency = n.latency.Observer
 	cfg.Confirmer = c.confirmer
@@ -270,6 +267,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.endpoints.gateway != nil {
 		adminConfig.Gateway = n.endpoints.gateway.Status
 	}
+	n.endpoints.starting.Close()
 	if n.endpoints.admin, err = apiserver.New(adminConfig); err != nil {
 		return err
 	}
@@ -298,6 +296,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 
 // endpoints holds a node's listeners other than those of its broker and gossip. One that is not configured, or not open yet, is nil.
 type endpoints struct {
+	starting startupProbes
 	admin    *apiserver.Server
 	monitor  *apiserver.Server // serves NATS monitoring
 	gateway  *gateway.Gateway
@@ -305,6 +304,7 @@ type endpoints struct {
 }
 
 func (e *endpoints) close() error {
+	e.starting.Close()
 	var errs []error
 	if e.admin != nil {
 		errs = append(errs, e.admin.Close())

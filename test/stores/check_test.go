@@ -9,8 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker"
-
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
@@ -100,7 +98,7 @@ func (s stream) checkDigests(ctx context.Context, js jetstream.JetStream) error 
 	got := map[uint64]string{}
 	for _, m := range messages {
 		got[m.offset] = m.storedDigest()
-		if broker.UsesEngine && got[m.offset] != s.Digests[m.offset] {
+		if got[m.offset] != s.Digests[m.offset] {
 			got[m.offset] = m.expecting().storedDigest()
 		}
 	}

@@ -40,8 +40,10 @@ type Config struct {
 	Keys func() [][]byte
 	// SharingKey, if set, returns the key with which Shared is encrypted for new brokers, or nil if it must not be sent yet.
 	SharingKey func() []byte
-	// Converting is set for a server whose Before may turn JetStream off. It may run beside brokers of earlier releases.
+	// Converting is set for a server whose Before may turn JetStream off.
 	Converting bool
+	// Outdated, if set, is called when a peer is refused because it runs 0.5.0 or an earlier release.
+	Outdated func()
 	// Parts is that of jsapi.Config.
 	Parts jsapi.Parts
 	// Failing, if set, returns another reason why the server must be restarted.

@@ -131,7 +131,7 @@ func (l *serverLog) Warnf(format string, args ...any) {
 const routeError = "Error trying to connect to route (attempt %v): %v"
 
 func (l *serverLog) Errorf(format string, args ...any) {
-	if isSecretRequest(args) {
+	if isExpectedRefusal(args) {
 		return
 	}
 	text := l.recordError(fmt.Sprintf(format, args...))

@@ -5,10 +5,9 @@ import (
 	"crypto/subtle"
 	"crypto/tls"
 	"errors"
-	"fmt"
-	"slices"
-	"strings"
 	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -21,7 +20,14 @@ import (
 
 // routeAuthenticator answers requests for the cluster's secret, and admits the routes of brokers that have it. That keeps
 // out a broker whose streams would have other subjects. With TLS, the handshake has already authenticated the peer.
-type routeAuthenticator struct{ cfg Config }
+type routeAuthenticator struct {
+	cfg Config
+	// warnedAt is when a route of an earlier release was last reported, in Unix nanoseconds.
+	warnedAt atomic.Int64
+}
+
+// outdatedInterval is the time between two warnings about the routes of an earlier release, which retries every second.
+const outdatedInterval = 10 * time.Second
 
 // Check implements server.Authentication.
 func (a *routeAuthenticator) Check(c server.ClientAuthentication) bool {
@@ -32,13 +38,32 @@ func (a *routeAuthenticator) Check(c server.ClientAuthentication) bool {
 		}
 		return false
 	}
+	if opts.Username == access.OutdatedRoute {
+		if now := time.Now(); now.Sub(time.Unix(0, a.warnedAt.Load())) > outdatedInterval {
+			a.warnedAt.Store(now.UnixNano())
+			a.cfg.reportOutdated(c.RemoteAddress().String())
+		}
+		return false
+	}
 	password := access.Password(a.cfg.Shared, access.Route)
 	return opts.Username == access.Route && subtle.ConstantTimeCompare([]byte(opts.Password), []byte(password)) == 1
 }
 
-// isSecretRequest reports whether a line of the server's log is about the refused route of wire.SecretUser.
-func isSecretRequest(args []any) bool {
-	return len(args) == 2 && args[0] == server.ErrAuthentication && args[1] == `User "`+wire.SecretUser+`"`
+// isExpectedRefusal reports whether a line of the server's log is about a refused route of wire.SecretUser or an earlier release.
+func isExpectedRefusal(args []any) bool {
+	if len(args) != 2 || args[0] != server.ErrAuthentication {
+		return false
+	}
+	return args[1] == `User "`+wire.SecretUser+`"` || args[1] == `User "`+access.OutdatedRoute+`"`
+}
+
+// reportOutdated explains why this broker has no route to a peer.
+func (c Config) reportOutdated(address string) {
+	c.Log.Warn("this release cannot share a cluster with 0.5.0 or earlier, which still runs on another broker of the region: "+
+		"drain the region, stop all its brokers, and start them with this release", "address", address)
+	if c.Outdated != nil {
+		c.Outdated()
+	}
 }
 
 func (c Config) peers() wire.Peers {
@@ -55,10 +80,10 @@ func (c Config) routeTLS() *tls.Config {
 }
 
 // checkPeers logs why this broker refuses the certificates of running peers. The node would report that only once it has
-// joined the cluster. It returns an error if a peer runs an earlier release and no other peer is acceptable.
-func (c Config) checkPeers(ctx context.Context) error {
+// joined the cluster.
+func (c Config) checkPeers(ctx context.Context) {
 	if !c.Clustered() || c.Identity == nil {
-		return nil
+		return
 	}
 	results := make([]error, len(c.Routes))
 	var dialing sync.WaitGroup
@@ -67,18 +92,12 @@ func (c Config) checkPeers(ctx context.Context) error {
 	}
 	dialing.Wait()
 
-	var outdated []string
 	for i, err := range results {
 		switch {
 		case errors.Is(err, certs.ErrNoEndorsement):
-			outdated = append(outdated, c.Routes[i])
+			c.reportOutdated(c.Routes[i])
 		case errors.Is(err, certs.ErrNotBroker), certs.Refused(err) && !c.Optional:
 			c.Log.Warn("cannot open a route to a broker of this region", "address", c.Routes[i], "error", err)
 		}
 	}
-	if len(outdated) == 0 || c.Converting || slices.Contains(results, nil) {
-		return nil
-	}
-	return fmt.Errorf("this version cannot share a cluster with 0.5.0 or earlier, which still runs at %s: "+
-		"drain the region, stop all its brokers, and then start them with this version", strings.Join(outdated, ", "))
 }

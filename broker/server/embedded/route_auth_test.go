@@ -37,20 +37,16 @@ func TestStartExplainsRefusedPeers(t *testing.T) {
 	outdated := routePeer(t, own.Identity.Server(certs.RequireClientCert))
 
 	for _, c := range []struct {
-		name             string
-		routes           []string
-		failure, warning string
+		name    string
+		routes  []string
+		warning string
 	}{
-		{"an earlier release", []string{outdated}, "0.5.0 or earlier, which still runs at " + outdated, ""},
-		{"an earlier release beside this one", []string{outdated, current}, "", ""},
-		{"another key", []string{otherKey, current}, "", "differ in gossip.key"},
+		{"an earlier release", []string{outdated, current}, `start them with this release" address=` + outdated},
+		{"another key", []string{otherKey, current}, "differ in gossip.key"},
 	} {
 		var logged strings.Builder
 		own.Routes, own.Log = c.routes, slog.New(slog.NewTextHandler(&logged, nil))
-		err := own.checkPeers(t.Context())
-		if (err == nil) != (c.failure == "") || err != nil && !strings.Contains(err.Error(), c.failure) {
-			t.Errorf("%s: got %v, want %q", c.name, err, c.failure)
-		}
+		own.checkPeers(t.Context())
 		if !strings.Contains(logged.String(), c.warning) {
 			t.Errorf("%s: the log lacks %q: %s", c.name, c.warning, &logged)
 		}

@@ -63,9 +63,7 @@ func (e *Server) Start(ctx context.Context) error {
 	if err := e.checkPorts(); err != nil {
 		return err
 	}
-	if err := e.cfg.checkPeers(ctx); err != nil {
-		return err
-	}
+	e.cfg.checkPeers(ctx)
 	if err := e.cfg.AwaitUniqueName(ctx); err != nil {
 		return err
 	}
@@ -347,7 +345,7 @@ func (e *Server) launch(ctx context.Context) error {
 	opts.DisableShortFirstPing = true
 	e.cfg.secure(opts)
 	if e.cfg.SharingKey != nil {
-		opts.CustomRouterAuthentication = &routeAuthenticator{e.cfg}
+		opts.CustomRouterAuthentication = &routeAuthenticator{cfg: e.cfg}
 	}
 	if err := e.cfg.Before(opts); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)

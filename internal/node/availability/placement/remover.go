@@ -194,10 +194,6 @@ func (r *Reconciler) MemberProblems() []string {
 	if !r.Role.SharesStreams() {
 		return nil
 	}
-	if outdated := r.Broker.Outdated(); len(outdated) > 0 {
-		return []string{fmt.Sprintf("the cluster of %s mixes this version with 0.5.0 or earlier, which runs on %s: drain the region, stop all its brokers, and start them with one version",
-			r.Config.Region, strings.Join(outdated, ", "))}
-	}
 	membership := r.Broker.Membership()
 	members := membership.Members()
 	var absent []string

@@ -350,11 +350,19 @@ func (m *Marker) NeedsRejoin() bool {
 	return m.now.NeedsRejoin
 }
 
-// Copied reports whether the directory has been found to be a copy, and MarkRejoined has not been called since.
+// Copied reports whether the directory has been found to be a copy, and neither MarkNotCopied nor MarkRejoined has been called since.
 func (m *Marker) Copied() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now.Copied
+}
+
+// MarkNotCopied records that the broker's members of shards have given up the IDs that they had in the copy.
+func (m *Marker) MarkNotCopied() error {
+	if !m.Copied() {
+		return nil
+	}
+	return m.change(func(r *record) { r.Copied = false })
 }
 
 // MarkRejoined records that the node has learned the cluster's state, and the cluster what the node may be missing.

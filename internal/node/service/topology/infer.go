@@ -67,43 +67,19 @@ func decidedQueuesAlone(data string) bool {
 func storedModes(cfg *configs.Config) map[geo.LogName]configs.Mode {
 	configured := recordOf(cfg).Modes
 	modes := map[geo.LogName]configs.Mode{}
-	for id, stored := range storedLayouts(cfg.Data) {
+	definitions, _ := upgrade.Definitions(cfg.Data) // otherwise there is no evidence
+	for id, stored := range definitions {
 		if id.Origin != cfg.Region || modes[id.Log] == configured[id.Log] {
 			continue
 		}
 		switch {
-		case stored.copies > 1:
+		case stored.Replicas > 1:
 			modes[id.Log] = configs.ModeSync
-		case stored.home != "":
+		case streams.HomeOf(stored.Placement) != "":
 			modes[id.Log] = configs.ModeMultiMaster
 		}
 	}
 	return modes
-}
-
-// storedLayout has the number of a log's copies, and the broker to which it is pinned, if any.
-type storedLayout struct {
-	copies int
-	home   string
-}
-
-// storedLayouts returns the layouts of the logs, in the engine or in the streams of an earlier release.
-func storedLayouts(data string) map[geo.CommitLog]storedLayout {
-	all := map[geo.CommitLog]storedLayout{}
-	if upgrade.InEngine(data) {
-		definitions, _ := logstore.Definitions(data) // otherwise there is no evidence
-		for id, stored := range definitions {
-			all[id] = storedLayout{stored.Replicas, streams.HomeOf(stored.Placement)}
-		}
-		return all
-	}
-	for _, store := range datadir.AppStreams(data) {
-		if id, err := geo.ParseCommitLog(store.Name()); err == nil {
-			stored := store.Configuration()
-			all[id] = storedLayout{stored.Replicas, streams.HomeOf(stored.Placement)}
-		}
-	}
-	return all
 }
 
 func exists(path string) bool {

@@ -14,7 +14,6 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker"
 	"geomq/broker/server/datadir"
 	"geomq/broker/upgrade"
 	"geomq/configs"
@@ -37,9 +36,9 @@ const (
 
 var kindNames = map[kind]string{single: "a single broker", masterSlave: "a master or slave", cluster: "a broker of a cluster"}
 
-// engineSuffix follows the stored kind of a directory whose logs are in the storage engine. Releases up to 0.5.0 refuse an unknown
-// kind. They would otherwise find no logs, and begin them again at offset 1.
-const engineSuffix = ", format 6"
+// formatSuffix follows the stored kind. Releases up to 0.5.0 refuse an unknown kind. They would otherwise find no logs in a
+// converted directory, and begin them again at offset 1.
+const formatSuffix = ", format 6"
 
 // record has the settings with which a node has run.
 type record struct {
@@ -80,9 +79,7 @@ func path(cfg *configs.Config) string { return filepath.Join(cfg.Data, "topology
 // Save records cfg in its data directory.
 func Save(cfg *configs.Config) error {
 	r := recordOf(cfg)
-	if broker.UsesEngine {
-		r.Kind += engineSuffix
-	}
+	r.Kind += formatSuffix
 	body, err := json.Marshal(r)
 	if err != nil {
 		return err
@@ -110,19 +107,14 @@ func load(cfg *configs.Config) (r record, err error) {
 
 // Check returns an error that wraps ErrUnsafe if cfg must not be applied to its data directory. It changes no file.
 func Check(cfg *configs.Config) error {
-	inEngine := upgrade.InEngine(cfg.Data)
-	if !inEngine && !datadir.HasStreams(cfg.Data) {
+	if !upgrade.InEngine(cfg.Data) && !datadir.HasStreams(cfg.Data) {
 		return nil
 	}
 	before, err := load(cfg)
 	if err != nil {
 		return fmt.Errorf("read the node's topology: %w", err)
 	}
-	stored, isConverted := strings.CutSuffix(string(before.Kind), engineSuffix)
-	before.Kind = kind(stored)
-	if (inEngine || isConverted) && !broker.UsesEngine {
-		return fmt.Errorf("%s was left untouched, because a later release has written it; run that release, or restore a backup into an empty directory", cfg.Data)
-	}
+	before.Kind = kind(strings.TrimSuffix(string(before.Kind), formatSuffix))
 	if reason := before.refusal(cfg); reason != "" {
 		return fmt.Errorf("%w of %s, so %s was left untouched: %s", ErrUnsafe, cfg.Node, cfg.Data, reason)
 	}

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker"
 	"geomq/broker/log/streams"
 	"geomq/configs"
 	"geomq/geo"
@@ -49,9 +48,9 @@ func configOf(data string, changes []change) *configs.Config {
 // writeFiles creates the files that 0.4.0 leaves after running with c in a cluster of that many members.
 func writeFiles(t *testing.T, c *configs.Config, members int) {
 	stream := map[configs.Mode]string{
-		configs.ModeSingle:      `{"num_replicas": 1}`,
-		configs.ModeSync:        `{"num_replicas": 3}`,
-		configs.ModeMultiMaster: `{"num_replicas": 1, "placement": {"tags": ["` + streams.BrokerTag + `us-1"]}}`,
+		configs.ModeSingle:      `{"name": "ORDERS@us", "num_replicas": 1}`,
+		configs.ModeSync:        `{"name": "ORDERS@us", "num_replicas": 3}`,
+		configs.ModeMultiMaster: `{"name": "ORDERS@us", "num_replicas": 1, "placement": {"tags": ["` + streams.BrokerTag + `us-1"]}}`,
 	}
 	files := map[string]string{
 		"running":     "",
@@ -138,16 +137,16 @@ func TestCheck(t *testing.T) {
 	}
 }
 
-func TestOnlyTheEngineAcceptsItsDirectory(t *testing.T) {
+func TestDirectoryWithoutStreamsIsCheckedIfItHasLogs(t *testing.T) {
 	t.Parallel()
 	c := configOf(t.TempDir(), nil)
 	if err := errors.Join(os.MkdirAll(filepath.Join(c.Data, "store", "0"), 0o700), Save(c)); err != nil {
 		t.Fatal(err)
 	}
-	if err := Check(c); (err == nil) != broker.UsesEngine {
+	if err := Check(c); err != nil {
 		t.Errorf("the same settings: %v", err)
 	}
-	if err := Check(configOf(c.Data, []change{brokers(3)})); broker.UsesEngine && !errors.Is(err, ErrUnsafe) {
+	if err := Check(configOf(c.Data, []change{brokers(3)})); !errors.Is(err, ErrUnsafe) {
 		t.Errorf("a single broker joins a cluster: %v", err)
 	}
 }
