@@ -6,7 +6,6 @@ import (
 	"bytes"
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -166,31 +165,40 @@ func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
 	}
 }
 
-// Writeback fails in the background, and the node is stopped before it has synced. The acknowledged messages are only in the
-// page cache, from which the next start saves them.
-func TestSlowMessagesSurviveFailedWriteback(t *testing.T) {
-	onEachFileSystem(t, func(t *testing.T, kind string) {
-		r, disk := startOnVolume(t, kind, func(c *configs.Config) {
-			flushAsync(c)
-			c.Scrub.Rate = 0
+// Writeback fails after a message was acknowledged with flush: async, and the node is killed. The kernel may evict the
+// message meanwhile. Its offset is not used again, and whatever the next start finds in the page cache reaches the disk.
+func TestSlowFailedWritebackReusesNoOffset(t *testing.T) {
+	for name, evicted := range map[string]bool{"cached": false, "evicted": true} {
+		t.Run(name, func(t *testing.T) {
+			onEachFileSystem(t, func(t *testing.T, kind string) { failWriteback(t, kind, evicted) })
 		})
-		recorded(t, r, "us-east", control.NodeStarted, "started")
-		extend := disk.exhaustPool(t)
-		fillWith(t, r, holeHistory(), 1, 20, largeBody)
-		runTool(t, "mkdir", filepath.Join(disk.dir, "new")) // as the node does at times; it must not shut the file system down
-		if err := exec.Command("sync", "--file-system", disk.dir).Run(); err == nil {
-			t.Fatal("writeback has not failed")
-		}
-		extend()
-		shutDown(t, r, "us-east")
-		r.Restart(t, "us-east")
-		shutDown(t, r, "us-east")
-		disk.remount(t)
-		r.Restart(t, "us-east")
-		if n := countEntries(t, r, "us-east"); n != 20 {
-			t.Errorf("I1: the log has %d messages, not 20", n)
-		}
-	})
+	}
+}
+
+func failWriteback(t *testing.T, kind string, evicted bool) {
+	r, disk := startOnVolume(t, kind, flushAsync)
+	h := holeHistory()
+	fill(t, r, h, 1, 20)
+	recorded(t, r, "us-east", control.NodeStarted, "started")
+	extend := disk.exhaustPool(t)
+	fillWith(t, r, h, 21, 21, 4*largeBody)
+	awaitLogged(t, r, "us-east", "a shard has failed")
+	r.Kill(t, "us-east")
+	if evicted {
+		evictWAL(r.site(t, "us-east"))
+	}
+	extend()
+	r.Restart(t, "us-east")
+	if offset := nextOffset(t, r); offset <= 21 {
+		t.Fatalf("I4: offset %d was acknowledged again", offset)
+	}
+	stored := countEntries(t, r, "us-east")
+	shutDown(t, r, "us-east")
+	disk.remount(t)
+	r.Restart(t, "us-east")
+	if n := countEntries(t, r, "us-east"); n != stored || n < 21 {
+		t.Errorf("I1: the log had %d messages, but its disk has %d", stored, n)
+	}
 }
 
 // corruptOnDevice changes the chunk with an offset of us-east's log on the device, but not in the page cache. It returns the chunk's offsets.

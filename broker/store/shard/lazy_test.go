@@ -2,9 +2,11 @@ package shard
 
 import (
 	"maps"
+	"path"
 	"slices"
 	"testing"
 
+	"geomq/broker/store/vfs"
 	"geomq/broker/store/vfs/vfstest"
 	"geomq/geo"
 )
@@ -94,6 +96,21 @@ func TestLostLazyEntriesMakePartsUnclean(t *testing.T) {
 		if info, _ := openSolo(t, o).Part(orders); info.Unclean != c.unclean {
 			t.Errorf("Unclean is %v, want %v", info.Unclean, c.unclean)
 		}
+	}
+}
+
+// The writeback of acknowledged entries fails, and the kernel drops their pages. The next process knows nothing of that.
+func TestLazyEntriesLostInThePageCacheMakePartsUnclean(t *testing.T) {
+	s, disk, o := openLazy(t, 1)
+	files := slices.DeleteFunc(disk.Files(), func(name string) bool { return path.Ext(name) != ".wal" })
+	name := slices.Max(files)
+	onDisk, err := vfs.ReadFile(disk, name)
+	check(t, err)
+	publish(t, s, orders, 1)
+	disk.Kill()
+	check(t, vfs.Replace(disk, name, onDisk))
+	if info, _ := openSolo(t, o).Part(orders); !info.Unclean {
+		t.Error("the part is clean, so it would reuse the offset of the lost entry")
 	}
 }
 

@@ -120,10 +120,12 @@ func (s *Solo) commit(batches [][]byte, sync bool) error {
 	if err := s.wal.Save(nil, entries); err != nil {
 		return err
 	}
+	finish := s.wal.MarkAcknowledged
 	if sync {
-		if err := s.wal.Sync(); err != nil {
-			return err
-		}
+		finish = s.wal.Sync
+	}
+	if err := finish(); err != nil {
+		return err
 	}
 	return s.apply(entries)
 }

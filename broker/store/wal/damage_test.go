@@ -73,7 +73,7 @@ func (d damageable) checkEveryByte() {
 // outdateMark leaves the mark as a power failure may: at the beginning of the newest file.
 func (f *fixture) outdateMark() {
 	e := encoder{codec: f.marks.codec}
-	mark{f.fileNumber(), 1}.encode(&e)
+	mark{number: f.fileNumber(), size: 1}.encode(&e)
 	f.disk.Corrupt(f.options.markPath(), 0, e.buffer)
 }
 

@@ -68,8 +68,12 @@ func decodeFileStart(r record) fileStart {
 type mark struct {
 	number uint64
 	size   int64
+	// acknowledged is the end of the records that were acknowledged without a sync. See WAL.MarkAcknowledged.
+	acknowledged int64
 }
 
-func (m mark) encode(e *encoder) { e.add(kindMark, nil, m.number, uint64(m.size)) }
+func (m mark) encode(e *encoder) {
+	e.add(kindMark, nil, m.number, uint64(m.size), uint64(m.acknowledged))
+}
 
-func decodeMark(r record) mark { return mark{r.field(0), int64(r.field(1))} }
+func decodeMark(r record) mark { return mark{r.field(0), int64(r.field(1)), int64(r.field(2))} }

@@ -19,8 +19,8 @@ type Recovered struct {
 	HardState *raftpb.HardState
 	// Entries are consecutive, and begin right after the position.
 	Entries []*raftpb.Entry
-	// Torn is set if bytes of an incomplete write were discarded. Every Open reports that until the next write or Cut, so a crash
-	// cannot hide it.
+	// Torn is set if bytes of an incomplete write were discarded, or if entries before a MarkAcknowledged are missing. Every Open
+	// reports that until the next write or Cut, so a crash cannot hide it.
 	Torn bool
 }
 
@@ -225,7 +225,8 @@ func (r *recovery) replayNewest(f logFile, s scan) {
 	}
 
 	tail, _ = splitAt(tail, s.invalid)
-	r.torn = len(bytes.TrimRight(f.data[s.invalid:], "\x00")) > 0
+	lostAcknowledged := f.number == r.mark.number && s.invalid < r.mark.acknowledged
+	r.torn = lostAcknowledged || len(bytes.TrimRight(f.data[s.invalid:], "\x00")) > 0
 	if s.synced == 0 {
 		// Not even the file's name is known to be durable, so the next file takes that name.
 		r.next = nextFile{f.number, *f.start, tail[1:]}

@@ -49,10 +49,10 @@ const (
 	kindStart     kind = 1 + iota // the previous file's size; the last entry's index and term; the hard state
 	kindEntry                     // index, term, type, and the commit index when it was saved; followed by data
 	kindHardState                 // term, vote, commit index
-	kindMark                      // a file's number, and its durable size
+	kindMark                      // a file's number, its durable size, and its acknowledged size
 )
 
-var fieldCounts = [...]int{kindStart: 6, kindEntry: 4, kindHardState: 3, kindMark: 2}
+var fieldCounts = [...]int{kindStart: 6, kindEntry: 4, kindHardState: 3, kindMark: 3}
 
 var (
 	errTorn    = errors.New("the record is incomplete")

@@ -175,8 +175,21 @@ func (w *WAL) Sync() error {
 // markSynced records that the current file is durable, in the mark and in all later records.
 func (w *WAL) markSynced() error {
 	w.records.synced = w.records.offset
+	return w.writeMark()
+}
+
+// MarkAcknowledged must precede an acknowledgement of saved entries that does not wait for Sync. If their writeback fails, the kernel
+// may discard them without a trace, and the process may be gone before it can record that. Open then reports them as a torn write.
+func (w *WAL) MarkAcknowledged() error {
+	if w.err != nil {
+		return w.err
+	}
+	return w.fail(w.writeMark())
+}
+
+func (w *WAL) writeMark() error {
 	w.marks.buffer = w.marks.buffer[:0]
-	mark{w.fileNumber(), w.records.synced}.encode(&w.marks)
+	mark{w.fileNumber(), w.records.synced, w.records.offset}.encode(&w.marks)
 	_, err := w.markFile.WriteAt(w.marks.buffer, 0)
 	return err
 }
