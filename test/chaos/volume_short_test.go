@@ -5,6 +5,8 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -122,7 +124,8 @@ func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
 	r, disk := startOnVolume(t, kind, nil)
 	fill(t, r, holeHistory(), 1, 20)
 	js := connect(t, r.site(t, "us-east").Region)
-	body := bytes.Repeat([]byte("retried "), 50_000)
+	body := make([]byte, 4*largeBody)
+	rand.Read(body) // incompressible, so that the WAL needs new blocks
 	extend := disk.exhaustPool(t)
 	if _, err := js.PublishAsync("orders.created.1", body, jetstream.WithMsgID("retried")); err != nil {
 		t.Fatal(err)
@@ -253,7 +256,43 @@ func TestSlowScrubberReadsTheDisk(t *testing.T) {
 	corrupt := []geo.Range{disk.corruptOnDevice(t, 2500), disk.corruptOnDevice(t, 4150)}
 	r.Restart(t, "us-east")
 	for _, offsets := range corrupt {
-		awaitLogged(t, r, "us-east", restoredText+"eu-west: "+geo.Ranges{offsets}.Offsets())
+		awaitLogged(t, r, "us-east", fmt.Sprintf("%d…%d", offsets.First, offsets.Last))
 	}
 	awaitRepaired(t, r, h, entries, "us-east")
+}
+
+// The space that a broker reserves must leave most of a small volume to messages. It must also suffice for a start and a purge after
+// another program has taken the rest.
+func TestSlowSmallVolumeFillsUpAndIsPurged(t *testing.T) {
+	const size = 128 << 20
+	var disk *volume
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: func(c *configs.Config) { disk = newVolumeOfSize(t, c.Data, size) }})
+	js := connect(t, r.site(t, "us-east").Region)
+	body := make([]byte, largeBody)
+	var last uint64
+	for {
+		rand.Read(body)
+		ack, err := js.Publish(t.Context(), "orders.created.1", body)
+		if err != nil {
+			t.Logf("message %d is refused: %v", last+1, err)
+			break
+		}
+		last = ack.Sequence
+	}
+	if last*largeBody < size/2 || strings.Contains(r.Output(t, "us-east"), "a shard has failed") {
+		t.Fatalf("the volume took %d bytes of messages, or was full before they were refused", last*largeBody)
+	}
+
+	r.Kill(t, "us-east")
+	disk.fill(t, filepath.Join(disk.dir, "other"))
+	r.Restart(t, "us-east")
+	if stored := countStored(t, r, "us-east"); stored < int(last) {
+		t.Fatalf("I1: %d of %d messages are left", stored, last)
+	}
+	if out, code := testkit.Run(t, "log", "purge", stream("us-east"), "--before", fmt.Sprint(last/2), "--yes", "--admin", r.admin("us-east")); code != 0 {
+		t.Fatal(out)
+	}
+	if offset := nextOffset(t, r); offset <= last {
+		t.Errorf("I4: offset %d was acknowledged again", offset)
+	}
 }
