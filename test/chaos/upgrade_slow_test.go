@@ -5,6 +5,7 @@ package chaos
 import (
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"slices"
@@ -13,67 +14,97 @@ import (
 	"time"
 
 	"geomq/broker/consume/sequence"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
+	"geomq/internal/tool/lab"
 )
 
-func TestSlowRollingUpgradeOfSingleBrokers(t *testing.T) { upgradeRegions(t, 1) }
+func TestSlowUpgradeOfSingleBrokers(t *testing.T) { upgradeRegions(t, 1) }
 
-func TestSlowRollingUpgradeOfMasterAndSlave(t *testing.T) { upgradeRegions(t, 2) }
+func TestSlowUpgradeOfMasterAndSlave(t *testing.T) { upgradeRegions(t, 2) }
 
-// The regions return to the previous release, and are then upgraded again.
+// A converted region returns to the previous release from empty disks and the other region, or from a backup.
 func TestSlowDowngrade(t *testing.T) {
-	for _, brokers := range []int{1, 2, 3} {
+	for _, brokers := range []int{1, 3} {
 		t.Run(fmt.Sprint(brokers, " brokers"), func(t *testing.T) {
-			previous, current := testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t)
-			replaceBinaries(t, brokers, current, previous, current)
+			r := startTwoRegions(t, brokers, testkit.Binary(t))
+			load := StartWorkload(t, r, 300, testkit.Seed(t))
+			work := runningGroup(t, r)
+			before := work.awaitCommitted(t, geo.BlockSize)
+			checkConverged(t, r, load)
+
+			previous := testkit.Released(t, testkit.PreviousRelease)
+			r.downgrade(t, "us-east", func([]*site) {})
+			checkNothingLost(t, r, load)
+
+			backup := filepath.Join(t.TempDir(), "backup")
+			r.retryOperation(t, "eu-west", "backup", backup)
+			r.downgrade(t, "eu-west", func(nodes []*site) {
+				if out, err := exec.Command(previous, "restore", backup, "--rejoin", "-c", nodes[0].config).CombinedOutput(); err != nil {
+					t.Fatalf("the previous release cannot restore the backup: %v\n%s", err, out)
+				}
+			})
+			checkNothingLost(t, r, load)
+			_, _, err := work.account(t.Context(), failbackTimeout)
+			must.NoError(t, err)
+			work.checkNotRedelivered(t, before)
 		})
 	}
 }
 
-func upgradeRegions(t *testing.T, brokers int) {
-	replaceBinaries(t, brokers, testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t))
+// downgrade stops a region, checks that the previous release refuses its data, and starts that release on the directories that
+// fill has prepared.
+func (r *Regions) downgrade(t *testing.T, region string, fill func([]*site)) {
+	t.Helper()
+	nodes := r.stopRegion(region, testkit.Released(t, testkit.PreviousRelease))
+	for _, s := range nodes {
+		refused := s.run(t, "server", "-c", s.config)
+		refused.Wait(t, time.Minute)
+		if !strings.Contains(refused.Output(), "was left untouched") {
+			t.Fatalf("the previous release has not refused the directory of %s:\n%s", s.Name, refused.Output())
+		}
+		r.Wipe(t, s.Name)
+	}
+	fill(nodes)
+	r.startRegion(t, nodes)
 }
 
-// replaceBinaries starts two regions with one binary, and changes to each of the next binaries while producers and a group run.
-// us-east has that many brokers. Those of a cluster change together, and other nodes one at a time. Meanwhile old and new nodes
-// replicate each other's logs, and the commands of both binaries query both.
-func replaceBinaries(t *testing.T, brokers int, first string, next ...string) {
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: programOf(first)})
+// startTwoRegions starts us-east with that many brokers, and eu-west with one.
+func startTwoRegions(t *testing.T, brokers int, binary string) *Regions {
+	return StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, run: programOf(binary)})
+}
+
+// upgradeRegions starts two regions with the previous release, and upgrades one after the other while producers and a group run.
+// The brokers of a cluster change together, and a master and its slave one at a time. Meanwhile old and new nodes replicate each
+// other's logs, and the commands of both binaries query both.
+func upgradeRegions(t *testing.T, brokers int) {
+	previous, current := testkit.Released(t, testkit.PreviousRelease), testkit.Binary(t)
+	r := startTwoRegions(t, brokers, previous)
 	load := StartWorkload(t, r, 300, testkit.Seed(t))
 	work := runningGroup(t, r)
-	before := work.awaitCommitted(t, geo.BlockSize) // so that the first binary has stored seals and positions
-
-	var clients *partConsumers
-	if first != testkit.Binary(t) { // the previous release cannot read the cursors of clients' consumers
-		clients = startPartConsumers(t, r)
-	}
+	before := work.awaitCommitted(t, geo.BlockSize) // so that the previous release has stored seals and positions
+	clients := startPartConsumers(t, r)
 
 	var away []outage
-	for _, binary := range next {
-		for _, s := range r.sites {
-			switch {
-			case brokers < 3 || s.region != "us-east":
-				away = append(away, r.switchBinary(t, load, s, programOf(binary)))
-			case s.Name == r.Nodes(s.region)[0]:
-				away = append(away, r.switchCluster(t, load, s.region, binary))
-			default:
-				continue
-			}
-			for _, asked := range r.sites {
-				checkCommands(t, first, asked.Admin)
-				checkCommands(t, next[0], asked.Admin)
-			}
-			// The previous release gives up these features if a node does not announce them.
-			r.awaitSequenceNumbers(t)
-			r.awaitCursors(t, work.group)
+	for _, s := range r.sites {
+		switch {
+		case brokers < 3 || s.region != "us-east":
+			away = append(away, r.upgradeNode(t, load, s))
+		case s.Name == r.Nodes(s.region)[0]:
+			away = append(away, r.upgradeCluster(t, load, s.region))
+		default:
+			continue
 		}
+		for _, asked := range []string{"us-east", "eu-west"} {
+			checkCommands(t, previous, r.admin(asked))
+			checkCommands(t, current, r.admin(asked))
+		}
+		r.awaitSequenceNumbers(t) // the previous release gives them up if a node does not announce them
 	}
 
-	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
-		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
-	}
+	checkNothingLost(t, r, load)
 	if must.Timed() {
 		work.check(t, away...)
 	} else { // a slow machine lets ack waits expire at any time, and not only during a restart
@@ -81,15 +112,17 @@ func replaceBinaries(t *testing.T, brokers int, first string, next ...string) {
 		must.NoError(t, err)
 	}
 	work.checkNotRedelivered(t, before)
-	if clients != nil {
-		clients.check(t, r)
-		r.awaitCursors(t, "*")
-	}
-	if brokers > 2 {
-		r.awaitSharedSeals(t, "us-east")
-	}
+	clients.check(t, r)
+	r.awaitOldStreamsRemoved(t)
 	if out, code := testkit.Run(t, "events", "--kind", "link.halted", "--admin", r.admin("us-east")); code != 0 || strings.Contains(out, "halted") {
 		t.Errorf("a link has halted (exit code %d):\n%s", code, out)
+	}
+}
+
+func checkNothingLost(t *testing.T, r *Regions, load *Workload) {
+	t.Helper()
+	if account := checkConverged(t, r, load); account.Lost.Len() > 0 || account.Ledger > 0 {
+		t.Errorf("I1: %d acknowledged messages were lost and %d are in a ledger", account.Lost.Len(), account.Ledger)
 	}
 }
 
@@ -147,110 +180,115 @@ func (r *Regions) awaitSequenceNumbers(t *testing.T) {
 	}
 }
 
-// awaitCursors waits until no broker stores a JetStream consumer on a part whose name matches a pattern.
-func (r *Regions) awaitCursors(t *testing.T, pattern string) {
+// awaitOldStreamsRemoved waits until no broker has a JetStream stream of a log, or of its seals.
+func (r *Regions) awaitOldStreamsRemoved(t *testing.T) {
 	t.Helper()
 	for _, s := range r.sites {
-		streams := filepath.Join(s.data, "jetstream", "*", "streams")
 		testkit.Await(t, convergeTimeout, func(context.Context) error {
-			state, _ := filepath.Glob(filepath.Join(streams, "GEOMQ-CURSORS")) // fails only for a malformed pattern
-			consumers, _ := filepath.Glob(filepath.Join(streams, "*@*", "obs", pattern))
-			isSlave := s.direct != nil && r.Master(t, s.region) != s.Name // it may never have served a group
-			if (len(state) == 0 && !isSlave) || len(consumers) > 0 {
-				return fmt.Errorf("%s has the state stream %v, and the JetStream consumers %v", s.Name, state, consumers)
+			if old, _ := filepath.Glob(filepath.Join(s.data, "jetstream", "*", "streams", "*@*")); len(old) > 0 { // fails only for a malformed pattern
+				return fmt.Errorf("%s still has %v", s.Name, old)
 			}
 			return nil
 		})
 	}
 }
 
-// awaitSharedSeals waits until a cluster has one stream of seals, which has those of all complete blocks of ORDERS.
-func (r *Regions) awaitSharedSeals(t *testing.T, region string) {
-	t.Helper()
-	s := r.site(t, r.Nodes(region)[0])
-	js := connect(t, s.Region)
-	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
-		dedicated, _ := filepath.Glob(filepath.Join(s.data, "jetstream", "*", "streams", "GEOMQ-SEALS-*")) // fails only for a malformed pattern
-		if len(dedicated) > 0 {
-			return fmt.Errorf("%s still has %v", s.Name, dedicated)
-		}
-		seals, err := js.Stream(ctx, "GEOMQ-SEALS")
-		if err != nil {
-			return err
-		}
-		for _, name := range []string{"ORDERS@us-east", "ORDERS@eu-west"} {
-			log, err := js.Stream(ctx, name)
-			if err != nil {
-				return err
-			}
-			for block := range log.CachedInfo().State.Msgs / geo.BlockSize {
-				if _, err := seals.GetLastMsgForSubject(ctx, fmt.Sprintf("geomq.seal.%s.%d", name, block)); err != nil {
-					return fmt.Errorf("the seal of block %d of %s: %w", block, name, err)
-				}
-			}
-		}
-		return nil
-	})
-	verified(t, r)
+// stopFor stops a node, which will start with another binary.
+func (s *site) stopFor(binary string) {
+	s.up = false
+	s.process.Interrupt()
+	s.run = programOf(binary)
 }
 
-// switchBinary restarts a node with another binary, and returns the outage.
-func (r *Regions) switchBinary(t *testing.T, load *Workload, s *site, run program) outage {
+// stopRegion calls stopFor for the nodes of a region, and returns them.
+func (r *Regions) stopRegion(region, binary string) (nodes []*site) {
+	for _, s := range r.sites {
+		if s.region == region {
+			s.stopFor(binary)
+			nodes = append(nodes, s)
+		}
+	}
+	return nodes
+}
+
+// startRegion starts stopped nodes together.
+func (r *Regions) startRegion(t *testing.T, nodes []*site) {
+	t.Helper()
+	for _, s := range nodes {
+		r.Launch(t, s.Name)
+	}
+	for _, s := range nodes {
+		s.awaitStarted(t)
+	}
+}
+
+// awaitStarted is like awaitReady. A master or slave is already live while it converts its data.
+func (s *site) awaitStarted(t *testing.T) {
+	t.Helper()
+	s.awaitOutput(t, "node is up")
+	s.awaitReady(t)
+}
+
+func (s *site) awaitOutput(t *testing.T, text string) {
+	t.Helper()
+	must.WaitFor(t, convergeTimeout, s.Name+" logs "+text, func() bool { return s.process.Ended() || strings.Contains(s.process.Output(), text) })
+	if s.process.Ended() {
+		t.Fatalf("%s exited with %d:\n%s", s.Name, s.process.ExitCode(), s.process.Output())
+	}
+}
+
+// upgradeNode restarts a node with this version, and returns the outage.
+func (r *Regions) upgradeNode(t *testing.T, load *Workload, s *site) outage {
 	t.Helper()
 	progress(t, load)
 	stopped := time.Now().Add(-ackLossWindow)
-	s.up = false
-	s.process.Interrupt()
-	s.run = run
-	r.Restart(t, s.Name)
+	s.stopFor(testkit.Binary(t))
+	r.startRegion(t, []*site{s})
 	progress(t, load)
 	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
 }
 
-// switchCluster drains a region, stops all its brokers, starts them with another binary, and fails back. It returns the outage.
-func (r *Regions) switchCluster(t *testing.T, load *Workload, region, binary string) outage {
+// upgradeCluster drains a region, stops all its brokers, starts them with this version, and fails back. It returns the outage.
+func (r *Regions) upgradeCluster(t *testing.T, load *Workload, region string) outage {
 	t.Helper()
 	progress(t, load)
 	stopped := time.Now().Add(-ackLossWindow)
+	r.startTooEarly(t, load, r.site(t, r.Nodes(region)[0]))
 	r.retryOperation(t, region, "region", "drain", region, "--yes")
-	var brokers []*site
-	for _, name := range r.Nodes(region) {
-		brokers = append(brokers, r.site(t, name))
-	}
-	for i, s := range brokers {
-		s.up = false
-		s.process.Interrupt()
-		s.run = programOf(binary)
-		if i == 0 && binary == testkit.Binary(t) {
-			r.checkRefusesMixedCluster(t, s)
-		}
-	}
-	for _, s := range brokers {
-		r.Launch(t, s.Name)
-	}
-	for _, s := range brokers {
-		s.awaitReady(t)
-	}
+	r.startRegion(t, r.stopRegion(region, testkit.Binary(t)))
 	r.retryOperation(t, region, "failback", region, "--yes")
 	progress(t, load)
 	return outage{from: stopped, to: time.Now().Add(ackSyncDelay)}
 }
 
-// checkRefusesMixedCluster starts a broker of this version beside those of the previous release, as a rolling upgrade would.
-func (r *Regions) checkRefusesMixedCluster(t *testing.T, s *site) {
+// startTooEarly starts a broker with this version beside those of the previous release, as a rolling upgrade would. It must wait,
+// alive and not ready, and then be able to run the previous release again.
+func (r *Regions) startTooEarly(t *testing.T, load *Workload, s *site) {
 	t.Helper()
+	s.stopFor(testkit.Binary(t))
 	r.Launch(t, s.Name)
-	s.up = false
-	s.process.Wait(t, time.Minute)
-	if out := r.Output(t, s.Name); s.process.ExitCode() == 0 || !strings.Contains(out, "cannot share a cluster with 0.5.0") {
-		t.Fatalf("beside the previous release, %s exits with %d:\n%s", s.Name, s.process.ExitCode(), out)
-	}
+	s.awaitOutput(t, "which still runs on another broker")
+	testkit.Await(t, convergeTimeout, func(ctx context.Context) error {
+		if _, err := lab.Get(ctx, insecureClient, s.Admin+"/healthz"); err != nil {
+			return err
+		}
+		if _, err := lab.Get(ctx, insecureClient, s.Admin+"/readyz?gateway=true"); !strings.Contains(fmt.Sprint(err), "stop all its brokers") {
+			return fmt.Errorf("/readyz does not say what to do: %v", err)
+		}
+		return nil
+	})
+	progress(t, load)
+	s.stopFor(testkit.Released(t, testkit.PreviousRelease))
+	r.startRegion(t, []*site{s})
 }
 
-// programOf starts nodes with a binary.
+// programOf starts nodes with a binary. It removes the defaults from their files, so that each release applies its own.
 func programOf(binary string) program {
 	return func(t testing.TB, args ...string) *testkit.Process {
 		t.Helper()
+		file := args[len(args)-1]
+		brief := must.Get(must.Get(configs.Load(file))(t).MarshalBrief(nil))(t)
+		must.NoError(t, os.WriteFile(file, brief, 0o600))
 		return testkit.StartCommand(t, exec.Command(binary, args...))
 	}
 }

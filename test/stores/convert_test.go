@@ -5,6 +5,7 @@ package stores
 import (
 	"context"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -38,22 +39,22 @@ func TestSlowConversionSurvivesKills(t *testing.T) {
 			random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 			d := unpackFixture(t, fixture)
 			nodes := d.nodesOf(east)
-			for range 4 {
-				if _, err := os.Stat(filepath.Join(d.dataOf(nodes[0]), "jetstream", "CONVERTED")); err == nil {
-					break // it is prepared, and may not import again
-				}
+			// The last kill comes just after the commit. An earlier one may do so too, and the later starts then convert nothing.
+			for _, stage := range []string{"converting the logs", "converting the logs", "converted the data"} {
 				for _, n := range nodes {
 					d.launch(n, d.binary)
 				}
-				must.WaitFor(t, *waitLimit, "the import", func() bool {
+				must.WaitFor(t, *waitLimit, stage, func() bool {
 					output := nodes[0].process.Output()
-					return strings.Contains(output, "converting the logs") || strings.Contains(output, "node is up")
+					return strings.Contains(output, stage) || strings.Contains(output, "node is up")
 				})
-				time.Sleep(time.Duration(random.IntN(300*len(nodes))) * time.Millisecond)
+				time.Sleep(time.Duration(random.IntN(150*len(nodes))) * time.Millisecond)
+				checkNotFounded(t, nodes)
 				d.end(east, (*lab.Process).Kill)
 			}
 			d.start(regions...)
 			loadContents(t, fixture).check(d)
+			checkNotFounded(t, nodes)
 
 			d.end(east, (*lab.Process).Interrupt)
 			out, err := exec.CommandContext(t.Context(), testkit.Released(t, "e6413840"), "server", "-c", nodes[0].config).CombinedOutput()
@@ -64,7 +65,17 @@ func TestSlowConversionSurvivesKills(t *testing.T) {
 	}
 }
 
-// One broker starts beside those of 0.5.0. Then all are upgraded, but each has lost something: some bytes, or its disk.
+// checkNotFounded fails the test if a broker has taken an earlier kill for the loss of a shard's copies.
+func checkNotFounded(t *testing.T, nodes []*node) {
+	t.Helper()
+	for _, n := range nodes {
+		if output := n.process.Output(); strings.Contains(output, "founded again") {
+			t.Errorf("%s has founded a shard again:\n%s", n.name, output)
+		}
+	}
+}
+
+// A broker with its data and one without start beside one of 0.5.0. Then all are upgraded, but each has lost something: some bytes, or its disk.
 func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
 	t.Parallel()
 	const fixture = "e6413840-cluster-stopped"
@@ -73,9 +84,16 @@ func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
 	previous := testkit.Released(t, "e6413840")
 	d.launch(nodes[0], d.binary)
 	d.launch(nodes[1], previous)
-	d.awaitOutput(nodes[0], "stop all its brokers, and start them with this release")
-	nodes[0].process.Interrupt()
-	nodes[1].process.Interrupt()
+	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2])))
+	d.launch(nodes[2], d.binary)
+	for _, n := range []*node{nodes[0], nodes[2]} {
+		d.awaitOutput(n, "which still runs on another broker")
+		d.await(n.name+" is alive", func(ctx context.Context) error {
+			_, err := lab.Get(ctx, http.DefaultClient, n.admin+"/healthz")
+			return err
+		})
+	}
+	d.end(east, (*lab.Process).Interrupt)
 
 	for i, n := range nodes[:2] {
 		blocks := must.Get(filepath.Glob(filepath.Join(d.dataOf(n), "jetstream", "APP", "streams", "EVENTS@all", "msgs", "*.blk")))(t)
@@ -83,7 +101,7 @@ func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
 		must.Get(file.WriteAt(make([]byte, 100), int64(2000+3000*i)))(t)
 		must.NoError(t, file.Close())
 	}
-	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2])))
+	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2]))) // it has already prepared to take part
 	d.start(regions...)
 	want := loadContents(t, fixture)
 	for _, s := range want.Streams {
