@@ -56,7 +56,7 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	}
 	appendAll(t, l, storage.AppenderConfig{}, entries)
 	target := geo.CommitLog{Log: "NEXT-" + l.id.Log, Queue: geo.SoleQueue, Origin: geo.Region(l.broker.cfg.Cluster)}
-	if _, err := l.broker.OpenOrigin(deadline(t), streams.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.replicas}); err != nil {
+	if _, err := l.broker.OpenOrigin(deadline(t), streams.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.broker.cfg.Brokers}); err != nil {
 		t.Fatal(err)
 	}
 	client := connect(t, l.broker)
@@ -64,7 +64,7 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	isCanonical := UsesEngine && l.role == streams.Origin // clients read what the producer has sent, with the origin's time
+	isCanonical := l.role == streams.Origin // clients read what the producer has sent, with the origin's time
 	for i := range entries {
 		response := apiResponse[server.JSApiMsgGetResponse](t, client, jsapi.GetEndpoint+l.id.Stream(), fmt.Sprintf(`{"seq":%d}`, i+1))
 		stored := response.Message.Time

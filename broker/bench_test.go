@@ -29,30 +29,26 @@ func benchEntries(n int) []entry.Entry {
 }
 
 func BenchmarkAppend(b *testing.B) {
-	for name, w := range writers {
-		b.Run(name, func(b *testing.B) {
-			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1).as(w)
-			entries := benchEntries(b.N)
-			a, err := l.Appender(deadline(b), storage.AppenderConfig{})
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer a.Close()
-			b.ResetTimer()
-			b.ReportAllocs()
-			for len(entries) > 0 {
-				n := min(500, len(entries))
-				if err := a.Append(deadline(b), entries[:n]); err != nil {
-					b.Fatal(err)
-				}
-				entries = entries[n:]
-			}
-			if err := a.Settle(deadline(b)); err != nil {
-				b.Fatal(err)
-			}
-			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
-		})
+	l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
+	entries := benchEntries(b.N)
+	a, err := l.Appender(deadline(b), storage.AppenderConfig{})
+	if err != nil {
+		b.Fatal(err)
 	}
+	defer a.Close()
+	b.ResetTimer()
+	b.ReportAllocs()
+	for len(entries) > 0 {
+		n := min(500, len(entries))
+		if err := a.Append(deadline(b), entries[:n]); err != nil {
+			b.Fatal(err)
+		}
+		entries = entries[n:]
+	}
+	if err := a.Settle(deadline(b)); err != nil {
+		b.Fatal(err)
+	}
+	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 }
 
 func BenchmarkRead(b *testing.B) {

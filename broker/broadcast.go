@@ -55,7 +55,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	if c.subscribers, err = embedded.SubscribersOf(b.server()); err != nil {
 		return nil, err
 	}
-	if c.sender, err = b.Sender([]string{c.stream}); err != nil {
+	if c.sender, err = b.Sender(); err != nil {
 		return nil, err
 	}
 	if c.markers, err = b.api.Conn.SubscribeSync(jsapi.NewInbox()); err != nil {
@@ -72,20 +72,11 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 func (c *Broadcaster) Term() uint64 { return c.term }
 
 func (c *Broadcaster) leaderTerm() (uint64, error) {
-	if store := c.broker.store; store != nil {
-		if term, leads := store.Term(c.id); leads {
-			return term, nil
-		}
+	term, leads := c.broker.store.Term(c.id)
+	if !leads {
 		return 0, errNotLeader
 	}
-	raft, err := embedded.RaftOf(c.broker.server(), c.stream)
-	if err != nil || raft == nil {
-		return 0, err
-	}
-	if !raft.Leader() {
-		return 0, errNotLeader
-	}
-	return raft.Term(), nil
+	return term, nil
 }
 
 // Publish sends entries in order to the subscribers of their subjects. It blocks while the server has not yet processed

@@ -20,9 +20,7 @@ import (
 	"geomq/broker/consume/virtual"
 	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
-	"geomq/broker/log/jsstore"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/part"
 	"geomq/broker/log/snapshot"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/backpressure"
@@ -41,25 +39,17 @@ type Broker struct {
 	senders embedded.Senders
 	lock    io.Closer
 	api     *jsapi.Client
-	// startedAPI has api for the readers that may run before it is set.
-	startedAPI atomic.Pointer[jsapi.Client]
 
 	*cluster.Inventory // set when the first server starts
 	reports            *cluster.Reports
 	gate               *gate.Gate
 	infos              access.Infos
-	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
-	// streams.
+	// configs serializes this broker's changes to a log's definition, and the removals of a stream.
 	configs jsapi.Locks
-	unsaved sync.Map // logs whose last update failed: the server may have applied it without persisting it
-	owners  storage.Owners
 	blocks  *blocks.Manager
-	store   *logstore.Store // nil unless UsesEngine
-	roster  *cluster.Roster // nil without a store or a cluster
-	parts   part.Stores
+	store   *logstore.Store
+	roster  *cluster.Roster // nil without a cluster
 	memory  *backpressure.Controller
-
-	seals *storage.SealStreams // set when the first server starts
 
 	joined      atomic.Bool           // it has been a member of its cluster with this data directory
 	localSecret []byte                // the secret for connections to this process's own server
@@ -103,28 +93,21 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		b.localSecret = []byte(rand.Text())
 	}
 	b.joined.Store(datadir.HasStreams(cfg.Data))
-	b.blocks = blocks.New(blocks.Config{
-		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed,
-		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
-	})
-	b.parts = &jsstore.Stores{Server: b.server, API: b.startedAPI.Load, LostFront: b.blocks.LostFront}
-	if UsesEngine && cfg.clustered() {
+	b.blocks = blocks.New(blocks.Config{Data: cfg.Data, Log: cfg.Log, Server: b.server})
+	if cfg.clustered() {
 		if b.roster, err = cluster.OpenRoster(cfg.Name, cfg.Data, cfg.Brokers, cfg.Log); err != nil {
 			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 		}
 	}
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
-	if UsesEngine {
-		if err := b.convert(ctx); err != nil {
-			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
-		}
-		b.store = newStore(b)
-		b.parts = b.store
+	if err := b.convert(ctx); err != nil {
+		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 	}
+	b.store = logstore.New(storeConfig(b))
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
-		Queued: b.queued,
+		Queued: b.store.Queued,
 	})
 	b.consumers = newConsumers(ctx, b)
 	b.engine = embedded.New(b.embedded(ctx))
@@ -156,39 +139,17 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 		}
 	}
 	c.Teams = b.teams.Accounts
-	if b.store != nil {
-		c.Parts = b.store
-		c.Failing = b.store.Failing
-	}
+	c.Parts = b.store
+	c.Failing = b.store.Failing
 	c.Recovered = func() {
-		b.blocks.Recovered()
 		if !b.cfg.clustered() {
 			b.consumers.Cursors().Discover()
 		}
-		if !b.cfg.clustered() && b.hasNode() {
-			b.warnUnpaused(upgrade.PauseGroups(b.server()))
-		}
 	}
-	c.LeadingConsumer = func(s *server.Server, account, stream, consumer string) {
-		if id, err := geo.ParseCommitLog(stream); err == nil && account == datadir.AppAccount && b.hasNode() {
-			b.warnUnpaused(upgrade.PauseGroup(s, id, consumer))
-		}
-	}
-	c.Unloadable = b.blocks.Unloadable
-	c.Leading = func(s *server.Server, account, stream string) {
-		b.installTapAtLeader(s, account, stream)
-		if id, err := geo.ParseCommitLog(stream); err == nil {
-			b.consumers.Cursors().Elected(id)
-		}
-	}
+	c.Leading = b.protectStream
 	c.Before = func(opts *server.Options) error {
-		if err := b.blocks.Prepare(b.engine.FailedToDecompress()); err != nil {
+		if err := b.startStore(ctx); err != nil {
 			return err
-		}
-		if b.store != nil {
-			if err := b.startStore(ctx); err != nil {
-				return err
-			}
 		}
 		if b.cfg.Memory != nil {
 			opts.JetStreamMaxCatchup = min(b.cfg.Memory.Publishes()/2, 64<<20) // at most the server's default
@@ -208,35 +169,23 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 	return c
 }
 
-func (b *Broker) warnUnpaused(err error) {
-	if err != nil {
-		b.cfg.Log.Warn("a group may deliver messages of another region's share until its consumer is imported", "error", err)
-	}
-}
-
 func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Start(ctx); err != nil {
 		return err
 	}
 	b.api = b.engine.API()
-	b.startedAPI.Store(b.api)
-	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, AllReported: func() bool { return b.reports.AllReported(b.cfg.Brokers) }}
 	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, b.store, b.roster, b.reports)
-	if err := b.blocks.Start(ctx, b.api); err != nil {
-		return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
-	}
 	if err := b.memory.Start(ctx, b.api.System); err != nil {
 		return fmt.Errorf("%w: apply the memory budget: %w", embedded.ErrStart, err)
 	}
-	b.reader = partapi.NewReader(b.api, b, b.parts, holeReasons{b})
+	b.reader = partapi.NewReader(b.api, b, b.store, holeReasons{b})
 	b.directGets = partapi.NewDirectGets(b.reader, partClients{b}, b.memory)
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
 	if err := b.serveParts(); err != nil {
 		return fmt.Errorf("%w: serve the readers of logs: %w", embedded.ErrStart, err)
 	}
-	imports := upgrade.NewConsumerImport(b.cfg.Name, b.api, b.consumers, b.cfg.Log)
-	b.consumers.Start(b.api, imports)
+	b.consumers.Start(b.api)
 	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	var err error
@@ -247,7 +196,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.api, b.cfg.Stalled)
-		reads := storage.ReadServer{Parts: b.parts, Sender: b.Sender, Suspect: holeReasons{b}.Suspect}
+		reads := storage.ReadServer{Parts: b.store, Sender: b.Sender, Suspect: b.Suspect}
 		if err := reads.Serve(b.api.Conn, b.cfg.Name); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
@@ -256,38 +205,16 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.awaitJetStream(ctx); err != nil {
 		return err
 	}
-	if b.store != nil {
-		if err := b.joinCluster(ctx); err != nil {
-			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
-		}
-		if err := upgrade.Finish(ctx, b.cfg.Data, b.api); err != nil {
-			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
-		}
+	if err := b.joinCluster(ctx); err != nil {
+		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 	}
-	if b.hasNode() {
-		b.runUntilClose(ctx, imports.Run)
+	if err := upgrade.Finish(ctx, b.cfg.Data, b.api); err != nil {
+		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 	}
 	b.joined.Store(true)
 	b.applyTeamLimits()
-	if b.store != nil {
-		b.store.AwaitProducers(ctx)
-		return nil
-	}
-	if b.hasNode() {
-		b.runUntilClose(ctx, b.takeOverDirectGets)
-	}
-	if b.cfg.clustered() && b.hasNode() {
-		b.runUntilClose(ctx, b.consumers.PrepareCluster)
-		b.runUntilClose(ctx, b.seals.Maintain)
-		b.runUntilClose(ctx, func(ctx context.Context) { upgrade.MoveSeals(ctx, b.seals) })
-	}
+	b.store.AwaitProducers(ctx)
 	return nil
-}
-
-// hasNode reports whether a node runs the broker. Without one, as during a restore, the broker leaves stored data as it is.
-func (b *Broker) hasNode() bool {
-	_, isNode := b.cfg.Catalog.(holeRecords)
-	return isNode
 }
 
 // runUntilClose starts a task with the values of ctx. Close cancels it, and waits for it. It may be called only by Open.
@@ -356,17 +283,12 @@ func (b *Broker) Restart(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
-	if b.store != nil {
-		b.store.AwaitProducers(ctx)
-	}
+	b.store.AwaitProducers(ctx)
 	return nil
 }
 
 // stopStore stops the storage engine. It needs the server, to hand over its leaderships and to send its last acknowledgements.
 func (b *Broker) stopStore() {
-	if b.store == nil {
-		return
-	}
 	if err := b.store.Stop(); err != nil {
 		b.cfg.Log.Warn("the storage has stopped without a checkpoint, so the next start replays its WAL", "error", err)
 	}
@@ -397,10 +319,7 @@ func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }
 // including those of clients and teams.
 func (b *Broker) Stored() (uint64, error) {
 	stored, err := embedded.Stored(b.server())
-	if b.store != nil {
-		stored += b.store.Stored()
-	}
-	return stored, err
+	return stored + b.store.Stored(), err
 }
 
 // Conn returns the agent's connection in account APP, for services and administration. The Broker owns and closes it.
@@ -415,10 +334,8 @@ func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, pro
 
 // Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
 func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
-	if b.store != nil {
-		if moved, err := b.store.Rebalance(ctx, fit); moved || err != nil {
-			return moved, err
-		}
+	if moved, err := b.store.Rebalance(ctx, fit); moved || err != nil {
+		return moved, err
 	}
 	return b.leads().Rebalance(ctx, fit)
 }
@@ -433,7 +350,7 @@ func (b *Broker) Reports() *cluster.Reports { return b.reports }
 
 // KnownLeader returns the broker that leads a log with a quorum, from local knowledge only.
 func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
-	if b.cfg.clustered() && b.api.Leads(id.Stream()) {
+	if b.cfg.clustered() && b.store.Leads(id) {
 		return b.cfg.Name, true
 	}
 	report := b.reports.Of(id)
@@ -443,8 +360,8 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 // Archives returns the backup and restore interface for this broker's streams.
 func (b *Broker) Archives() *snapshot.Archives {
 	return &snapshot.Archives{
-		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed,
-		Cursors: b.consumers.Export, Seals: b.seals, Store: b.store,
+		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret,
+		Cursors: b.consumers.Export, Store: b.store,
 	}
 }
 
@@ -460,7 +377,6 @@ func (b *Broker) Close() error {
 		b.tasks.Wait()
 		b.consumers.Close()
 		b.reports.Close()
-		b.blocks.Close()
 		b.engine.End()
 		b.stopStore()
 		b.memory.Close()

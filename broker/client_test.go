@@ -200,9 +200,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 		t.Fatal(err)
 	}
 	visible := []string{foreign.Stream(), storage.SealStream(foreign)}
-	if UsesEngine { // seals are not a stream
-		visible[1] = orders.Stream()
-	}
+	visible[1] = orders.Stream()
 	for _, stream := range visible {
 		for subject, body := range map[string]string{
 			"$JS.API.STREAM.INFO." + stream: `{"subjects_filter":">","deleted_details":true}`, "$JS.us-east.API.STREAM.INFO." + stream: "",

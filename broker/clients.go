@@ -17,7 +17,6 @@ import (
 	"geomq/broker/access/tenants"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/log/gate"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/wire"
@@ -46,15 +45,6 @@ func (b *Broker) openGate(ctx context.Context) {
 func (b *Broker) Block(topics []geo.Topic) error {
 	b.own.Reserve(topics)
 	return b.gate.Block(topics)
-}
-
-// DiscardQueued drops the publishes that a log has received but not begun to store. Their producers get no reply. It does
-// not wait for the disk.
-func (b *Broker) DiscardQueued(id geo.CommitLog) error {
-	if b.store != nil { // it queues none, apart from those that wait for Config.Reserved
-		return nil
-	}
-	return storage.DiscardQueued(b.server(), id)
 }
 
 // OwnStreams lists the streams that clients, including teams, have created in this region.
@@ -177,22 +167,13 @@ func (b *Broker) Subscriptions() (subjects []string, err error) {
 	return subjects, nil
 }
 
-// Sender returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
-func (b *Broker) Sender(streams []string) (*embedded.Sender, error) {
-	if b.store != nil {
-		streams = nil
-	}
-	return b.senders.Get(b.server(), streams)
-}
+// Sender returns the Sender for deliveries to clients.
+func (b *Broker) Sender() (*embedded.Sender, error) { return b.senders.Get(b.server(), nil) }
 
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.
 func (b *Broker) Monitoring() http.Handler {
-	parts := func() []server.StreamDetail { return nil }
-	if b.store != nil {
-		parts = b.store.Details
-	}
-	return access.Monitoring(b.server, parts, b.virtual, b.consumers)
+	return access.Monitoring(b.server, b.store.Details, b.virtual, b.consumers)
 }
 
 // Leafs lists the leaf nodes attached to this broker, and their streams that also capture any of the logs' topics.

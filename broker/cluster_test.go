@@ -171,9 +171,7 @@ func TestCluster(t *testing.T) {
 	})
 	t.Run("users log in at any broker", func(t *testing.T) { usersAtAnyBroker(t, brokers) })
 	t.Run("a fetch returns no more than requested", func(t *testing.T) { checkFetchLimit(t, brokers) })
-	for name, w := range writers {
-		t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { appendDuringStepDowns(t, brokers, name, w) })
-	}
+	t.Run("a replica while its leader steps down", func(t *testing.T) { appendDuringStepDowns(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
 	t.Run("a reader at a broker without a copy", func(t *testing.T) { readWithoutCopy(t, brokers) })
@@ -297,13 +295,12 @@ func TestDuplicateBrokerNameIsRejected(t *testing.T) {
 
 // appendDuringStepDowns appends to a replicated replica while its leader repeatedly steps down, and resumes from Extent
 // after each failure.
-func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
-	id := geo.CommitLog{Log: geo.LogName(fmt.Sprintf("R%d", len(name))), Queue: geo.SoleQueue, Origin: "eu-west"}
+func appendDuringStepDowns(t *testing.T, brokers []*Broker) {
+	id := geo.CommitLog{Log: "STEPS", Queue: geo.SoleQueue, Origin: "eu-west"}
 	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.as(w)
 	batch := geo.Offset(1000)
 	if testing.Short() {
 		batch = 100
@@ -312,7 +309,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 	all := makeEntries(1, last)
 	attempts := 0
 	for end := geo.Offset(0); end < last; attempts++ {
-		if w == direct {
+		if attempts%2 == 1 { // the others may be forwarded
 			l = atLeader(t, brokers, l)
 		}
 		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: end})
@@ -388,7 +385,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	l := must.Get(brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 1}))(t)
 	var other *Broker
 	for _, b := range brokers {
-		if _, err := b.parts.Open(id); err != nil {
+		if _, err := b.store.Open(id); err != nil {
 			other = b
 		}
 	}
@@ -452,13 +449,10 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 				at, err = b.Lookup(deadline(t), l.id)
 			}
 		}
-		return err == nil && at != nil && writesDirectly(at)
+		return err == nil && at != nil && at.Leads()
 	})
 	return at
 }
-
-// writesDirectly reports whether the handle's broker leads the log.
-func writesDirectly(l *CommitLog) bool { return l.broker.store.Leads(l.id) }
 
 // stepDown asks the leader to step down. It ignores the timeout that occurs while there is none.
 func stepDown(b *Broker, id geo.CommitLog) {

@@ -8,9 +8,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/cluster"
+	"geomq/broker/consume/consumers"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
+)
+
+// CommitLog embeds these types for their methods.
+type (
+	groupConsumers = consumers.Log
+	sealLog        = logstore.Seals
+	placementLog   = logstore.Placement
+	holeLog        = logstore.Holes
 )
 
 // CommitLog is a cluster's copy of one CommitLog, either the origin or a replica. It is a stateless handle and safe for
@@ -18,17 +29,34 @@ import (
 type CommitLog struct {
 	groupConsumers
 	sealLog
-	metadataLog
 	placementLog
-	fenceLog
 	holeLog
-	broker   *Broker
-	id       geo.CommitLog
-	role     streams.Role
-	replicas int // desired number of copies
+	broker *Broker
+	id     geo.CommitLog
+	role   streams.Role
+}
 
-	reading   storage.ReadSource
-	appending storage.AppendTarget
+func newCommitLog(b *Broker, id geo.CommitLog, role streams.Role, definition *server.StreamConfig) *CommitLog {
+	l := &CommitLog{
+		sealLog: b.store.Seals(id), placementLog: b.store.Placement(id, definition), holeLog: b.store.Holes(id),
+		broker: b, id: id, role: role,
+	}
+	l.groupConsumers = b.consumers.Log(id, b.gate.Admissions(), l.end)
+	return l
+}
+
+func (l *CommitLog) info(ctx context.Context) (*server.StreamInfo, error) {
+	return l.broker.info(ctx, l.id)
+}
+
+// change applies edit to the log's definition, and durably stores the result if it differs.
+func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (server.StreamConfig, error)) error {
+	defer l.broker.configs.Lock(l.id.Stream())()
+	err := l.broker.store.Change(ctx, l.id, edit)
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+		return lookupError(l.id, err)
+	}
+	return err
 }
 
 // ID identifies the log.
@@ -37,29 +65,23 @@ func (l *CommitLog) ID() geo.CommitLog { return l.id }
 // Role reports whether this cluster holds the origin or a replica.
 func (l *CommitLog) Role() streams.Role { return l.role }
 
-// Extent returns the log's current extent according to the stream's leader. It includes the offsets of an oldest block file
-// that was lost, until they are restored or trimmed.
+// Extent returns the log's current extent according to its leader. It includes damaged offsets until they are trimmed.
 func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
-	written := l.broker.blocks.Written(l.id)
-	extent, err := l.storedExtent(ctx)
-	if err == nil && extent.Last < written { // the server has truncated a corrupt file
-		l.broker.blocks.RestoreEnd(l.id)
-		return l.storedExtent(ctx)
-	}
-	return extent, err
-}
-
-func (l *CommitLog) storedExtent(ctx context.Context) (geo.Extent, error) {
-	info, err := l.broker.seenLog(ctx, l.id)
+	info, err := l.info(ctx)
 	if err != nil {
 		return geo.Extent{}, err
 	}
-	return l.stream().ExtentOf(info), nil
+	return streams.Extent(info), nil
+}
+
+func (l *CommitLog) end(ctx context.Context) (geo.Offset, error) {
+	have, err := l.Extent(ctx)
+	return have.Last, err
 }
 
 // Leader returns the name of the server that leads the stream, or "" if there is none.
 func (l *CommitLog) Leader(ctx context.Context) (string, error) {
-	info, err := l.broker.info(ctx, l.id)
+	info, err := l.info(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -68,7 +90,7 @@ func (l *CommitLog) Leader(ctx context.Context) (string, error) {
 
 // Created returns the creation time of the stream, which distinguishes it from an earlier stream of the same name.
 func (l *CommitLog) Created(ctx context.Context) (time.Time, error) {
-	info, err := l.broker.seenLog(ctx, l.id)
+	info, err := l.info(ctx)
 	if err != nil {
 		return time.Time{}, err
 	}
@@ -78,7 +100,7 @@ func (l *CommitLog) Created(ctx context.Context) (time.Time, error) {
 // LedFor returns how long the current leader has led the stream, by that broker's clock. For a single copy it is
 // unbounded.
 func (l *CommitLog) LedFor(ctx context.Context) (time.Duration, error) {
-	info, err := l.broker.info(ctx, l.id)
+	info, err := l.info(ctx)
 	if err != nil {
 		return 0, err
 	}
@@ -91,7 +113,7 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	if err := epochs.Validate(); err != nil {
 		return fmt.Errorf("set the epochs of %s: %w", l.id, err)
 	}
-	err := l.stream().Change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		known := streams.Extent(info).Epochs
 		if !epochs.Extends(known) {
 			return info.Config, fmt.Errorf("%w: %s does not extend %s", geo.ErrEpochs, epochs.Describe(), known.Describe())
@@ -105,39 +127,17 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 }
 
 // Trim removes the entries before first and the seals of their blocks. It returns ErrBeyondEnd if first is beyond the
-// end, because JetStream would skip future offsets.
+// end, because that would skip future offsets.
 func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
-	return l.TrimInSteps(ctx, first, func(geo.Offset) {})
-}
-
-// trimBytes is roughly how much one request removes. The server reads what it removes, and must reply in time.
-const trimBytes = 64 << 20
-
-// TrimInSteps is like Trim, and calls progress with the log's first offset after each step.
-func (l *CommitLog) TrimInSteps(ctx context.Context, first geo.Offset, progress func(geo.Offset)) error {
-	for reached := geo.Offset(0); reached < first; progress(reached) {
-		have, err := l.Extent(ctx)
-		if err != nil {
-			return err
-		}
-		if first > have.Last+1 {
-			return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, storage.ErrBeyondEnd, have.Last)
-		}
-		if first <= have.First {
-			break
-		}
-		if store := l.broker.store; store != nil { // it reads nothing
-			if err := store.Trim(ctx, l.id, first); err != nil {
-				return fmt.Errorf("trim %s to %d: %w", l.id, first, err)
-			}
-			reached = first
-			continue
-		}
-		step := trimBytes/(have.Bytes/max(have.Entries, 1)+1) + 1
-		reached = min(first, max(reached, have.First)+geo.Offset(step))
-		l.broker.blocks.Trim(l.id, reached)
-		request := server.JSApiStreamPurgeRequest{Sequence: uint64(reached)}
-		if err := l.broker.api.Call(ctx, "STREAM.PURGE."+l.id.Stream(), request, nil); err != nil {
+	have, err := l.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	if first > have.Last+1 {
+		return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, storage.ErrBeyondEnd, have.Last)
+	}
+	if first > have.First {
+		if err := l.broker.store.Trim(ctx, l.id, first); err != nil {
 			return fmt.Errorf("trim %s to %d: %w", l.id, first, err)
 		}
 	}

@@ -7,8 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
@@ -18,27 +16,23 @@ import (
 
 func TestReplicaMayBeginAnywhere(t *testing.T) {
 	t.Parallel()
-	for name, w := range writers {
-		t.Run(name, func(t *testing.T) {
-			cfg := testConfig(t, "eu-west")
-			b := openBroker(t, cfg)
-			l := openReplica(t, b, 1_000_001).as(w)
-			if e := extentOf(t, l); e.First != 1_000_001 || e.Last != 1_000_000 || e.Entries != 0 {
-				t.Fatalf("new replica holds %+v", e)
-			}
-			want := makeEntries(1_000_001, 1_000_500)
-			appendAll(t, l, storage.AppenderConfig{Last: 1_000_000}, want)
-			sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
-			// The first offset applies only at creation.
-			again := openReplica(t, b, 2_000_000)
-			if e := extentOf(t, again); e.First != 1_000_001 || e.Last != 1_000_500 {
-				t.Fatalf("opened again, it holds %+v", e)
-			}
-			b.Close()
-			again = openReplica(t, openBroker(t, cfg), 3_000_000)
-			sameEntries(t, readTo(t, again, 1_000_001, 1_000_500), want)
-		})
+	cfg := testConfig(t, "eu-west")
+	b := openBroker(t, cfg)
+	l := openReplica(t, b, 1_000_001)
+	if e := extentOf(t, l); e.First != 1_000_001 || e.Last != 1_000_000 || e.Entries != 0 {
+		t.Fatalf("new replica holds %+v", e)
 	}
+	want := makeEntries(1_000_001, 1_000_500)
+	appendAll(t, l, storage.AppenderConfig{Last: 1_000_000}, want)
+	sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
+	// The first offset applies only at creation.
+	again := openReplica(t, b, 2_000_000)
+	if e := extentOf(t, again); e.First != 1_000_001 || e.Last != 1_000_500 {
+		t.Fatalf("opened again, it holds %+v", e)
+	}
+	b.Close()
+	again = openReplica(t, openBroker(t, cfg), 3_000_000)
+	sameEntries(t, readTo(t, again, 1_000_001, 1_000_500), want)
 }
 
 func TestTrimRemovesFromTheFront(t *testing.T) {
@@ -191,62 +185,6 @@ func TestOpenOriginUpdatesSettings(t *testing.T) {
 	cfg.MaxAge = 10 * time.Second // shorter than the window
 	if _, err := b.OpenOrigin(deadline(t), cfg); err != nil {
 		t.Fatal(err)
-	}
-}
-
-// The streams are created as other tools might create them.
-func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
-	skipOnEngine(t, "streams for logs")
-	t.Parallel()
-	plain := func() server.StreamConfig {
-		return server.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, Storage: server.FileStorage, Replicas: 1,
-			MaxMsgs: -1, MaxBytes: -1, MaxMsgsPer: -1, MaxMsgSize: -1, MaxConsumers: -1}
-	}
-	for name, c := range map[string]struct {
-		change func(*server.StreamConfig)
-		reason []string // empty: adopted
-	}{
-		"an ordinary stream": {func(*server.StreamConfig) {}, nil},
-		"other topics":       {func(s *server.StreamConfig) { s.Subjects = []string{"other"} }, nil},
-		"memory":             {func(s *server.StreamConfig) { s.Storage = server.MemoryStorage }, []string{"memory"}},
-		"work queue":         {func(s *server.StreamConfig) { s.Retention = server.WorkQueuePolicy }, []string{"work-queue"}},
-		"interest":           {func(s *server.StreamConfig) { s.Retention = server.InterestPolicy }, []string{"interest"}},
-		"discard new":        {func(s *server.StreamConfig) { s.Discard = server.DiscardNew }, []string{"discard: old"}},
-		"per subject":        {func(s *server.StreamConfig) { s.MaxMsgsPer = 1 }, []string{"per subject"}},
-		"time to live":       {func(s *server.StreamConfig) { s.AllowMsgTTL = true }, []string{"TTLs"}},
-		"roll-up":            {func(s *server.StreamConfig) { s.AllowRollup = true }, []string{"roll-up"}},
-		"counter":            {func(s *server.StreamConfig) { s.AllowMsgCounter = true }, []string{"counter"}},
-		"schedules":          {func(s *server.StreamConfig) { s.AllowMsgSchedules = true }, []string{"scheduled", "roll-up"}},
-		"mirror": {func(s *server.StreamConfig) { s.Subjects, s.Mirror = nil, &server.StreamSource{Name: "X"} },
-			[]string{"mirror"}},
-		"sources":   {func(s *server.StreamConfig) { s.Sources = []*server.StreamSource{{Name: "X"}} }, []string{"other streams"}},
-		"republish": {func(s *server.StreamConfig) { s.RePublish = &server.RePublish{Source: ">", Destination: "x.>"} }, []string{"republish"}},
-		"no acks":   {func(s *server.StreamConfig) { s.NoAck = true }, []string{"no acknowledgements"}},
-		"no purge":  {func(s *server.StreamConfig) { s.DenyPurge = true }, []string{"trimmed"}},
-		"async": {func(s *server.StreamConfig) { s.AllowBatchPublish, s.PersistMode = false, server.AsyncPersistMode },
-			[]string{"persist_mode"}},
-		"transform": {func(s *server.StreamConfig) {
-			s.SubjectTransform = &server.SubjectTransformConfig{Source: "orders.>", Destination: "x.>"}
-		}, []string{"subject_transform"}},
-		"a replica":   {func(s *server.StreamConfig) { s.Metadata = map[string]string{jsapi.MetaRole: "replica"} }, []string{`"replica", not "origin"`}},
-		"two at once": {func(s *server.StreamConfig) { s.Storage, s.AllowRollup = server.MemoryStorage, true }, []string{"memory", "roll-up"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			b := openBroker(t, testConfig(t, "us-east"))
-			s := plain()
-			c.change(&s)
-			if err := b.api.CreateStream(deadline(t), s); err != nil {
-				t.Fatal(err)
-			}
-			_, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
-			if len(c.reason) == 0 {
-				if err != nil {
-					t.Fatal(err)
-				}
-				return
-			}
-			refusedFor(t, err, c.reason)
-		})
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,13 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/access"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -184,23 +180,6 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 	r.expect(messages, 1, 3)
 }
 
-// A record that the leader has not written fences it, as that of a successor does.
-func TestFencedLeaderDeliversOnlyAfterLoadingAgain(t *testing.T) {
-	skipOnEngine(t, "a stream for cursors")
-	t.Parallel()
-	r := openGroupRegion(t, true)
-	messages := r.consume()
-	held, _ := r.leavePending(messages)
-	before := r.log.AckedStamp(billing.Name)
-	_, err := r.brokers[0].Conn().Request("geomq.j."+access.Token(secret, jsapi.CursorsStream)+"."+orders.Stream(), nil, testkit.RequestTimeout)
-	must.NoError(r.t, err)
-	must.NoError(r.t, held.Nak())
-	r.expect(messages, 1, 3)
-	if r.log.AckedStamp(billing.Name).Load == before.Load {
-		t.Error("the leader has delivered without loading the state again")
-	}
-}
-
 func TestHandOverKeepsAcknowledgementsOfCursors(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, true)
@@ -276,54 +255,6 @@ func TestCursorTakesWildcardsInStoredSubjectsLiterally(t *testing.T) {
 	r.expectSubject(all, "orders.>")
 }
 
-func TestSnapshotsBoundTheStateStream(t *testing.T) {
-	skipOnEngine(t, "a stream for cursors")
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	const writes = 2000
-	for turn := range uint64(writes) {
-		must.NoError(r.t, r.log.MarkConsumer(deadline(t), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
-	}
-	await(t, func() bool {
-		info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
-		return err == nil && info.State.Msgs < writes/3
-	})
-	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
-	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == writes })
-}
-
-func TestCursorWithoutAFilterIgnoresFillers(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	before := r.startCursor("BEFORE", ">")
-	store := must.Get(r.brokers[0].api.LocalStore(orders.Stream()))(t)
-	for _, subject := range []string{storage.Filler(orders), "orders.a"} {
-		_, _, err := store.StoreMsg(subject, nil, nil, 0)
-		must.NoError(t, err)
-	}
-	for _, c := range []jetstream.Consumer{before, r.startCursor("AFTER", ">")} {
-		if info := must.Get(c.Info(deadline(t)))(t); info.NumPending != 1 {
-			t.Errorf("%s has %d pending messages, want 1", info.Name, info.NumPending)
-		}
-		r.expectSubject(c, "orders.a")
-	}
-}
-
-func TestNewLogDoesNotInheritCursors(t *testing.T) {
-	skipOnEngine(t, "a stream for cursors")
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	cfg := r.brokers[0].cfg
-	r.brokers[0].Close()
-	for _, stream := range streamsOf(orders) {
-		must.NoError(t, os.RemoveAll(datadir.Stream(cfg.Data, stream)))
-	}
-	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, consumers.ErrNoConsumer) {
-		t.Errorf("the new log has %+v: %v", c, err)
-	}
-}
-
 func TestClientsSeeCursorsBesideTheirOwnConsumers(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, true)
@@ -392,11 +323,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == changes })
 	var writes uint64
-	if UsesEngine {
-		writes = must.Get(r.brokers[0].store.StateLog(orders).Last(deadline(t)))(t).Sequence
-	} else {
-		writes = must.Get(r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream))(t).State.LastSeq
-	}
+	writes = must.Get(r.brokers[0].store.StateLog(orders).Last(deadline(t)))(t).Sequence
 	if writes >= changes {
 		t.Errorf("%d changes took %d writes", changes, writes)
 	}

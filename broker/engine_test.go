@@ -1,14 +1,12 @@
 package broker
 
 import (
-	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"os"
 	"os/signal"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -43,77 +41,6 @@ func fullDisk(t *testing.T, size uint64) (free func()) {
 		t.Fatal(err)
 	}
 	return free
-}
-
-// After a failed write, JetStream stops responding to producers even if space is freed.
-func TestFullDiskIsDetectedAndRestartRecovers(t *testing.T) {
-	skipOnEngine(t, "to be restarted after a failed write")
-	if parallel.Isolate(t) {
-		return
-	}
-	b := openBroker(t, testConfig(t, "us-east"))
-	l := openOrigin(t, b)
-	js, err := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)).JetStream(nats.MaxWait(500 * time.Millisecond))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := b.engine.Failing(); err != nil {
-		t.Fatal("before anything is wrong:", err)
-	}
-	free := fullDisk(t, 4<<20)
-	large, acked := make([]byte, 100<<10), geo.Offset(0)
-	for err = nil; err == nil && acked < 100; {
-		if _, err = js.Publish("orders.a", large); err == nil {
-			acked++
-		}
-	}
-	if err == nil || acked == 0 {
-		t.Fatalf("%d messages were stored, then %v", acked, err)
-	}
-	why := b.engine.Failing()
-	if !errors.Is(why, embedded.ErrEngine) || !strings.Contains(why.Error(), "file too large") || !strings.Contains(why.Error(), orders.Stream()) {
-		t.Fatalf("the failure is reported as %v", why)
-	}
-	free()
-	if _, err := js.Publish("orders.a", nil); err == nil {
-		t.Fatal("the engine recovered by itself: then no restart is needed any more")
-	}
-	server, url := b.ServerID(), b.engine.LocalURL()
-	if err := b.Restart(deadline(t)); err != nil {
-		t.Fatal(err)
-	}
-	if err := b.engine.Failing(); err != nil || b.ServerID() == server || b.engine.LocalURL() != url {
-		t.Fatalf("after the restart: %v, server %s, %s", err, b.ServerID(), b.engine.LocalURL())
-	}
-	await(t, func() bool { _, err = js.Publish("orders.a", []byte("after")); return err == nil })
-	if e := extentOf(t, l); e.Last < acked+1 || e.First != 1 || e.Entries != uint64(e.Last) {
-		t.Fatalf("%d messages were acknowledged, the log holds %+v", acked+1, e)
-	}
-}
-
-func TestJournalReportsFullDisk(t *testing.T) {
-	skipOnEngine(t, "to be restarted after a failed write")
-	if parallel.Isolate(t) {
-		return
-	}
-	b := openBroker(t, testConfig(t, "us-east"))
-	j := openJournal(t, b, storage.JournalConfig{})
-	free := fullDisk(t, 1<<20)
-	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-	defer cancel()
-	large := make([]byte, 100<<10)
-	var err error
-	for i := 0; err == nil && i < 100; i++ {
-		_, err = j.Put(ctx, fmt.Sprint(i), large)
-	}
-	if !errors.Is(err, embedded.ErrEngine) || !strings.Contains(err.Error(), "file too large") {
-		t.Fatalf("got %v", err)
-	}
-	free()
-	if err := b.Restart(deadline(t)); err != nil {
-		t.Fatal(err)
-	}
-	put(t, j, "after", "x")
 }
 
 // A restart during replication leaves no gaps or duplicates.
@@ -241,9 +168,6 @@ func TestFailedRestartCanBeRetried(t *testing.T) {
 
 // The storage engine opens its files again by itself. It knows that the failed write was not acknowledged, so nothing is unclean.
 func TestLogContinuesAfterFailedWrite(t *testing.T) {
-	if !UsesEngine {
-		t.Skip("only the storage engine recovers without a restart")
-	}
 	if parallel.Isolate(t) {
 		return
 	}

@@ -13,35 +13,34 @@ import (
 // Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
 // next offset to be written. window limits its memory use in bytes.
 func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
-	return storage.OpenReader(ctx, l.reading, from, window)
+	b := l.broker
+	source := storage.ReadSource{
+		ID: l.id, API: b.api, Parts: b.store, Info: l.info, Created: l.Created, End: l.end, Suspect: b.Suspect,
+		Current: func() bool { return b.store.Follows(l.id) },
+	}
+	return storage.OpenReader(ctx, source, from, window)
 }
 
 // Entry returns the entry at offset with at most one request. The error wraps ErrNoEntry if there is none.
 func (l *CommitLog) Entry(ctx context.Context, offset geo.Offset) (entry.Entry, error) {
-	if store := l.broker.store; store != nil {
-		return store.Entry(ctx, l.id, offset)
-	}
-	return l.reading.Entry(ctx, offset)
+	return l.broker.store.Entry(ctx, l.id, offset)
 }
 
 // OriginTime returns the origin's timestamp of the entry at offset, usually without a request. It may succeed for an entry
 // that has just been deleted.
 func (l *CommitLog) OriginTime(ctx context.Context, offset geo.Offset) (time.Time, error) {
-	if store := l.broker.store; store != nil {
-		return store.OriginTime(ctx, l.id, offset)
-	}
-	return l.reading.OriginTime(ctx, offset)
+	return l.broker.store.OriginTime(ctx, l.id, offset)
 }
 
 // Leads reports whether this broker's copy of the log is authoritative.
-func (l *CommitLog) Leads() bool { return l.broker.api.Leads(l.id.Stream()) }
+func (l *CommitLog) Leads() bool { return !l.broker.cfg.clustered() || l.broker.store.Leads(l.id) }
 
 // Written returns a channel that is closed when this broker stores the log's next entry, or nil if it is not the leader.
 func (l *CommitLog) Written() <-chan struct{} {
 	if !l.Leads() {
 		return nil
 	}
-	if local, err := l.broker.parts.Open(l.id); err == nil {
+	if local, err := l.broker.store.Open(l.id); err == nil {
 		return local.Appended()
 	}
 	return nil
@@ -49,7 +48,7 @@ func (l *CommitLog) Written() <-chan struct{} {
 
 // Newest returns the offset of the newest entry that matches any of the topics, or 0 if there is none.
 func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (geo.Offset, error) {
-	newest, err := l.broker.api.Newest(ctx, l.id, topics)
+	newest, err := l.broker.store.Newest(ctx, l.id, topics)
 	if err != nil {
 		return 0, fmt.Errorf("look for the newest entry of %q in %s: %w", topics, l.id, err)
 	}
@@ -57,12 +56,10 @@ func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (geo.Offset
 }
 
 // Appender opens a writer for a replica, or for a fenced origin whose offsets BeginRestore has announced. The log must
-// end at cfg.Last. If it does not, the first entry fails with ErrFenced. Another open Appender of the same replica may
-// also fail with that error. Fillers left by a crash are removed. The Appender connects only when it has an entry to
-// write.
+// end at cfg.Last. If it does not, or if another Appender writes first, the next write fails with a *jsapi.FencedError.
 func (l *CommitLog) Appender(ctx context.Context, cfg storage.AppenderConfig) (Appender, error) {
-	if store := l.broker.store; store != nil {
-		return orNil[Appender](store.Appender(ctx, l.id, cfg))
-	}
-	return orNil[Appender](storage.OpenAppender(ctx, &l.appending, cfg))
+	return l.broker.store.Appender(ctx, l.id, cfg)
 }
+
+// Flush syncs everything that the log has acknowledged, regardless of the sync policy.
+func (l *CommitLog) Flush(ctx context.Context) error { return l.broker.store.Flush(ctx, l.id) }

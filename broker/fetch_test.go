@@ -43,7 +43,7 @@ func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 		if !b.teams.Reads(m.Reply, orders.Stream()) || b.teams.Reads(m.Reply, "STOCK@us-east") || !b.teams.Reads("_INBOX.anybody", "STOCK@us-east") {
 			t.Error("a team reads other logs than its own")
 		}
-		sender, err := b.Sender([]string{"NOTHING", orders.Stream()})
+		sender, err := b.Sender()
 		if err != nil {
 			t.Fatal(err)
 		}

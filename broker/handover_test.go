@@ -20,7 +20,6 @@ import (
 	"geomq/geo"
 	"geomq/internal/sys"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/must"
 )
 
 // openClusterWithOrders starts a cluster whose brokers have all opened the log orders.
@@ -109,7 +108,7 @@ func TestHandOverStoresAPublishThatIsRoutedLate(t *testing.T) {
 	for range 5 {
 		var leader int
 		await(t, func() bool {
-			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.parts.Leads(orders) })
+			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.store.Leads(orders) })
 			return leader >= 0
 		})
 		err = publishAcrossHandOver(t, brokers[leader], brokers[(leader+1)%len(brokers)])
@@ -132,12 +131,10 @@ func publishAcrossHandOver(t *testing.T, leader, follower *Broker) error {
 	}
 	subscribed := func() bool { return app.SubscriptionInterest("orders.other") }
 	await(t, subscribed)
-	if UsesEngine { // the follower's gate closes first
-		probe := connect(t, follower)
-		subscribed = func() bool {
-			_, err := probe.Request("orders.other", nil, time.Second)
-			return !errors.Is(err, nats.ErrNoResponders)
-		}
+	probe := connect(t, follower)
+	subscribed = func() bool {
+		_, err := probe.Request("orders.other", nil, time.Second)
+		return !errors.Is(err, nats.ErrNoResponders)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -203,38 +200,6 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 		case <-deadline(t).Done():
 			t.Fatal("the pull request was not answered")
 		}
-	}
-}
-
-// The other brokers know only when a pending message was stored, which for a backlog is longer ago than the ack wait.
-func TestHandOverKeepsAckTimers(t *testing.T) {
-	t.Parallel()
-	brokers := openBrokers(t, clusterConfigs(t))
-	js := must.Get(testkit.JetStream(connect(t, brokers[0])))(t)
-	await(t, func() bool {
-		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Replicas: len(brokers)})
-		if err == nil {
-			_, err = js.Publish(t.Context(), "jobs", nil, jetstream.WithMsgID("only"))
-		}
-		return err == nil
-	})
-	requested := time.Now()
-	await(t, func() bool {
-		consumer, err := js.CreateOrUpdateConsumer(t.Context(), "JOBS", jetstream.ConsumerConfig{Durable: "worker", AckWait: time.Hour})
-		if err == nil {
-			_, err = consumer.Next(jetstream.FetchMaxWait(must.Bound(5 * time.Second)))
-		}
-		return err == nil
-	})
-
-	_, first := jetStreamState(t, brokers, "JOBS", "worker")
-	await(t, func() bool {
-		_ = first.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {}) // the others may have to catch up
-		_, next := jetStreamState(t, brokers, "JOBS", "worker")
-		return next != first
-	})
-	if state, _ := jetStreamState(t, brokers, "JOBS", "worker"); len(state.Pending) != 1 || state.Pending[0].Since.Before(requested) {
-		t.Errorf("the state is %+v, want one message whose ack wait began after %s", state, requested)
 	}
 }
 

@@ -19,7 +19,7 @@ func (h holeReasons) Explained(ctx context.Context, id geo.CommitLog) (geo.Range
 	if records, ok := h.b.cfg.Catalog.(holeRecords); ok {
 		return records.Explained(ctx, id)
 	}
-	store, err := h.b.parts.Open(id)
+	store, err := h.b.store.Open(id)
 	if err != nil {
 		return nil, err
 	}
@@ -32,12 +32,8 @@ func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
 
 // Suspect has the entries around an offset of this broker's copy checked and repaired.
 func (b *Broker) Suspect(id geo.CommitLog, offset geo.Offset) {
-	if b.store != nil {
-		b.store.Suspect(id)
-		return
-	}
-	b.blocks.Suspect(id.Stream(), offset)
+	b.store.Suspect(id)
 }
 
-// Store returns the storage of the logs, which is nil unless UsesEngine.
+// Store returns the storage of the logs.
 func (b *Broker) Store() *logstore.Store { return b.store }

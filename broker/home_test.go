@@ -70,9 +70,8 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 		}
 	}
 	all()
-	// A restarted broker hides its queue from the cluster until it is reopened, while other queues continue. The
-	// entrance alternates.
-	for range 3 {
+	// A restarted broker keeps its queue fenced until it is reopened, while other queues continue.
+	for range 2 {
 		if err := brokers[0].Restart(deadline(t)); err != nil {
 			t.Fatal(err)
 		}
@@ -85,9 +84,6 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 			}
 			return err == nil
 		})
-		if !UsesEngine { // the engine fences the queue
-			await(t, func() bool { return publish(0, 0) == nil }) // its own clients are blocked only by the gate
-		}
 		for range 20 {
 			if err := publish(1, 0); !errors.Is(err, nats.ErrNoResponders) {
 				t.Fatalf("before the queue of %s was opened: %v", brokers[0].Name(), err)

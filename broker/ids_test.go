@@ -61,9 +61,6 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 		b.Close()
 		b = openBroker(t, cfg)
 		l = openOrigin(t, b)
-		if err := l.RecallIDs(deadline(t)); err != nil {
-			t.Fatal(err)
-		}
 	}
 	again() // killed before the log was open
 	if err := l.Unfence(deadline(t), topics); err != nil {
@@ -83,7 +80,7 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 	known("before", 1)
 }
 
-// retriesAtTheNextLeader checks deduplication across leader changes, since each broker has its own ID table.
+// retriesAtTheNextLeader checks deduplication across leader changes.
 func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RETRIES", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"retries.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
@@ -106,9 +103,6 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	}
 	for range 3 {
 		l = atLeader(t, brokers, l)
-		if err := l.RecallIDs(deadline(t)); err != nil {
-			t.Fatal(err)
-		}
 		var ack *nats.PubAck
 		await(t, func() bool { ack, err = js.Publish("retries.a", nil, nats.MsgId("id-0")); return err == nil })
 		if !ack.Duplicate || ack.Sequence != 1 {
@@ -116,28 +110,4 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 		}
 		stepDown(l.broker, cfg.ID)
 	}
-}
-
-// BenchmarkRecallIDs measures the delay for producers when a replica becomes an origin.
-func BenchmarkRecallIDs(b *testing.B) {
-	l := openOrigin(b, openBroker(b, testConfig(b, "us-east")))
-	if _, err := l.Fence(deadline(b)); err != nil {
-		b.Fatal(err)
-	}
-	const n = 500_000
-	if err := l.BeginRestore(deadline(b), n); err != nil {
-		b.Fatal(err)
-	}
-	restored := makeEntries(1, n)
-	for i := range restored {
-		restored[i].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: 0197f3a2-1c5e-7000-8000-%012d\r\n\r\n", i)
-		restored[i].Time = time.Now().UnixNano()
-	}
-	appendAll(b, l, storage.AppenderConfig{}, restored)
-	for b.Loop() {
-		if err := l.RecallIDs(deadline(b)); err != nil {
-			b.Fatal(err)
-		}
-	}
-	b.ReportMetric(float64(b.Elapsed().Nanoseconds())/float64(b.N)/n, "ns/entry")
 }

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -11,12 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
-	"geomq/broker/access"
 	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
-	"geomq/internal/testkit"
 )
 
 func openJournal(t testing.TB, b *Broker, cfg storage.JournalConfig) Journal {
@@ -292,63 +287,4 @@ func TestJournalSurvivesSecretChange(t *testing.T) {
 	j := openJournal(t, openBroker(t, cfg), storage.JournalConfig{})
 	put(t, j, "b", "2")
 	sameContents(t, j, "1 a=1", "2 b=2")
-}
-
-// A forged record would be trusted as the origin's decision.
-func TestJournalsAreReadOnlyForClients(t *testing.T) {
-	skipOnEngine(t, "streams for journals")
-	b := openBroker(t, testConfig(t, "us-east"))
-	c, errs := plainClient(t, b)
-	token := access.Token(secret, "GEOMQ-LEDGER")
-	var mu sync.Mutex
-	received := 0
-	inspect := func(m *nats.Msg) {
-		mu.Lock()
-		defer mu.Unlock()
-		received++
-		all, _ := json.Marshal(m.Header)
-		if strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), token) {
-			t.Errorf("the token is in %s %s %s", m.Subject, m.Reply, m.Data)
-		}
-	}
-	for _, subject := range []string{">", "$JS.>", "$JS.EVENT.>"} {
-		if _, err := c.Subscribe(subject, inspect); err != nil {
-			t.Fatal(err)
-		}
-	}
-	j := openJournal(t, b, storage.JournalConfig{})
-	put(t, j, "a/b", "1")
-	for _, subject := range []string{"geomq.j." + token + ".x", "geomq.j.x"} {
-		if err := c.Publish(subject, nil); err != nil {
-			t.Fatal(err)
-		}
-		refused(t, subject, errs)
-	}
-	for subject, body := range map[string]string{
-		"$JS.API.STREAM.INFO.GEOMQ-LEDGER":    `{"subjects_filter":">"}`,
-		"$JS.API.STREAM.LIST":                 "",
-		"$JS.API.STREAM.MSG.GET.GEOMQ-LEDGER": `{"last_by_subj":">"}`,
-		"$JS.API.DIRECT.GET.GEOMQ-LEDGER":     `{"seq":1}`,
-		"$JS.API.CONSUMER.LIST.GEOMQ-LEDGER":  "",
-	} {
-		answer, err := c.Request(subject, []byte(body), testkit.RequestTimeout)
-		if err != nil {
-			t.Errorf("%s: %v", subject, err)
-			continue
-		}
-		inspect(answer)
-	}
-	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if m, err := js.GetMsg("GEOMQ-LEDGER", 1); err != nil || m.Subject != "geomq.j.a%2Fb" || string(m.Data) != "1" {
-		t.Errorf("a client reads %+v, %v", m, err)
-	}
-	sameContents(t, j, "1 a/b=1")
-	mu.Lock()
-	defer mu.Unlock()
-	if received < 6 {
-		t.Errorf("only %d messages were checked", received)
-	}
 }

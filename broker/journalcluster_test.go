@@ -27,11 +27,6 @@ func journalInACluster(t *testing.T, brokers []*Broker) {
 	if all.Wait(); t.Failed() {
 		t.FailNow()
 	}
-	wereSynced := func(int) bool { return true } // a replicated shard syncs every write
-	if !UsesEngine {
-		s := countSyncs(opened[0])
-		wereSynced = func(records int) bool { return s.of("msgs") >= 2*records }
-	}
 	const each = 50
 	for i, j := range opened {
 		all.Go(func() {
@@ -51,9 +46,6 @@ func journalInACluster(t *testing.T, brokers []*Broker) {
 	}
 	if all.Wait(); t.Failed() {
 		t.FailNow()
-	}
-	if !wereSynced(each) {
-		t.Errorf("stream and Raft log should both be synced for each of %d records", each)
 	}
 	for i, j := range opened {
 		if got := contents(t, j, 0); len(got) != 3*each {

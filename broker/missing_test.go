@@ -1,14 +1,10 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -44,7 +40,6 @@ func TestDeletedEntriesStayDeleted(t *testing.T) {
 	}
 	check := func() {
 		t.Helper()
-		byReading := storage.NewHoles(storage.HolesConfig{Stream: l.stream(), ID: l.id, API: b.api, Reading: l.reading, Scan: true})
 		sameExtent(t, l, 3, 100, 91)
 		sameEntries(t, readTo(t, l, 1, 97), without(all, gone...))
 		for _, c := range []struct {
@@ -57,12 +52,6 @@ func TestDeletedEntriesStayDeleted(t *testing.T) {
 			listed, err := l.Missing(deadline(t), c.in)
 			if err != nil || fmt.Sprint(listed) != c.want {
 				t.Errorf("Missing(%v) = %v, %v, want %s", c.in, listed, err, c.want)
-			}
-			if in := c.in.Intersect(extentOf(t, l).Range()); in.Len() > 0 {
-				scanned, err := byReading.Missing(deadline(t), in)
-				if err != nil || fmt.Sprint(scanned) != c.want {
-					t.Errorf("Missing(%v) by scanning = %v, %v, want %s", c.in, scanned, err, c.want)
-				}
 			}
 		}
 	}
@@ -99,49 +88,5 @@ func TestMissingListsLargeHole(t *testing.T) {
 	missing, err := l.Missing(deadline(t), geo.Range{First: 5, Last: 1 << 50})
 	if err != nil || fmt.Sprint(missing) != "[11…300010]" {
 		t.Fatalf("got %v, %v", missing, err)
-	}
-}
-
-func TestAcceptedGapsPersist(t *testing.T) {
-	cfg := testConfig(t, "eu-west")
-	b := openBroker(t, cfg)
-	l := openReplica(t, b, 1)
-	if gaps, err := l.Gaps(deadline(t)); err != nil || len(gaps) > 0 {
-		t.Fatalf("got %v, %v", gaps, err)
-	}
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 50))
-	want := geo.Ranges{{First: 5, Last: 9}, {First: 40, Last: 40}}
-	if err := l.SetGaps(deadline(t), want); err != nil {
-		t.Fatal(err)
-	}
-	b.Close()
-	b = openBroker(t, cfg)
-	l = openReplica(t, b, 1)
-	if gaps, err := l.Gaps(deadline(t)); err != nil || fmt.Sprint(gaps) != fmt.Sprint(want) {
-		t.Fatalf("got %v, %v", gaps, err)
-	}
-	if err := l.Trim(deadline(t), 8); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.SetGaps(deadline(t), want.Add(geo.Range{First: 45, Last: 46})); err != nil {
-		t.Fatal(err)
-	}
-	if gaps, err := l.Gaps(deadline(t)); err != nil || fmt.Sprint(gaps) != "[8…9 40 45…46]" {
-		t.Fatalf("got %v, %v", gaps, err)
-	}
-	if err := l.SetGaps(deadline(t), nil); err != nil {
-		t.Fatal(err)
-	}
-	if gaps, err := l.Gaps(deadline(t)); err != nil || len(gaps) > 0 {
-		t.Fatalf("got %v, %v", gaps, err)
-	}
-	err := l.stream().Change(deadline(t), func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithMetadata(info.Config, streams.GapsKey, "x"), nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := l.Gaps(deadline(t)); !errors.Is(err, streams.ErrMetadata) {
-		t.Fatalf("got %v", err)
 	}
 }

@@ -53,7 +53,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 
 // HasLimits reports whether the stream of an origin has the retention and topics of cfg. One that does not exist yet will have them.
 func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, error) {
-	info, err := b.seenLog(ctx, cfg.ID)
+	info, err := b.info(ctx, cfg.ID)
 	if errors.Is(err, ErrNoLog) {
 		return true, nil
 	}
@@ -67,7 +67,7 @@ func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, er
 // single-queue log, and a log with several queues would divert that stream's messages.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Reserve(topics)
-	if info, err := b.api.Seen(ctx, id.Stream()); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
+	if info, err := b.store.Info(ctx, id); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
 		return nil
 	}
 	names, err := b.own.Overlapping(ctx, topics)
@@ -99,9 +99,6 @@ type adoption func(have *server.StreamInfo, want *server.StreamConfig) (next ser
 func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
-	if err := b.finishRemoval(ctx, id); err != nil {
-		return nil, err
-	}
 	var log *CommitLog
 	err := jsapi.Retry(ctx, func() (err error) {
 		log, err = b.tryOpen(ctx, id, want, compare)
@@ -115,24 +112,10 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 }
 
 func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
-	if b.store != nil {
-		if err := b.define(ctx, id, want, compare); err != nil {
-			return nil, err
-		}
-	} else if err := b.createOrAdopt(ctx, want, compare); err != nil {
+	if err := b.define(ctx, id, want, compare); err != nil {
 		return nil, err
 	}
-	if b.store == nil && storage.SealsExpected(b.api, id) {
-		if err := b.openSeals(ctx, id, want.Replicas, want.Placement); err != nil {
-			return nil, err
-		}
-	}
-	log, err := b.Lookup(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	log.replicas = want.Replicas // there may be fewer while another broker rebuilds them
-	return log, log.RemoveFillers(ctx)
+	return b.Lookup(ctx, id)
 }
 
 // define creates a log in the storage engine, or updates its definition.
@@ -154,28 +137,6 @@ func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.Strea
 	})
 }
 
-func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, compare adoption) error {
-	defer b.configs.Lock(want.Name)()
-	info, err := b.api.Seen(ctx, want.Name)
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		if err = b.api.Create(ctx, b.initial(want)); err != nil {
-			return err
-		}
-		if info, err = b.api.Seen(ctx, want.Name); jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-			return jsapi.ErrNotYet
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if _, differs, _ := compare(info, &want); differs { // an update must keep the requested placement
-		if info, err = b.api.StoredInfo(ctx, want.Name); err != nil {
-			return err
-		}
-	}
-	return b.adopt(ctx, info, &want, compare)
-}
-
 // initial returns the configuration of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
 func (b *Broker) initial(want server.StreamConfig) server.StreamConfig {
 	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
@@ -184,30 +145,10 @@ func (b *Broker) initial(want server.StreamConfig) server.StreamConfig {
 	return want
 }
 
-func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *server.StreamConfig, compare adoption) error {
-	next, differs, found := compare(have, want)
-	if len(found) > 0 {
-		return &jsapi.ConflictError{Stream: want.Name, Differences: found}
-	}
-	if !differs {
-		return b.api.SyncConfiguration(want.Name) // it is new, or its creator may have died before syncing
-	}
-	next.Replicas = b.api.FeasibleReplicas(have.Config.Replicas, next.Replicas)
-	err := b.api.UpdateStream(ctx, next)
-	var apiErr *server.ApiError
-	if errors.As(err, &apiErr) && !jsapi.Temporary(err) {
-		return &jsapi.ConflictError{Stream: want.Name, Differences: []string{"JetStream refuses the change: " + apiErr.Description}}
-	}
-	if err == nil {
-		err = b.api.SyncConfiguration(want.Name)
-	}
-	return err
-}
-
 // Lookup returns a CommitLog of this cluster. The error is ErrNoLog if it does not exist, or a *ConflictError if the
 // stream of that name is not a log.
 func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, error) {
-	info, err := b.seenLog(ctx, id)
+	info, err := b.info(ctx, id)
 	if err != nil {
 		return nil, err
 	}
@@ -218,21 +159,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if err := b.expose(id); err != nil {
 		return nil, err
 	}
-	if b.store == nil {
-		b.relax(id)
-		b.blocks.Adopt(id)
-	}
-	if b.store == nil && role == streams.Origin {
-		if err := b.installTap(b.server(), id); err != nil { // first, because group commit copies the stream's queue
-			return nil, err
-		}
-		if err := b.enableGroupCommit(id); err != nil {
-			return nil, err
-		}
-	}
-	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
-	l.compose(info)
-	return l, nil
+	return newCommitLog(b, id, role, &info.Config), nil
 }
 
 // Leader returns the broker that leads a log, or "" if there is none. Another broker's name may be slightly stale. The
@@ -260,16 +187,7 @@ func (b *Broker) expose(id geo.CommitLog) error {
 }
 
 func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	info, err := b.api.Current(ctx, id.Stream())
-	if err != nil {
-		return nil, lookupError(id, err)
-	}
-	return info, nil
-}
-
-// seenLog is like info, but returns the persisted configuration.
-func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	info, err := b.api.Seen(ctx, id.Stream())
+	info, err := b.store.Info(ctx, id)
 	if err != nil {
 		return nil, lookupError(id, err)
 	}
@@ -284,65 +202,14 @@ func lookupError(id geo.CommitLog, err error) error {
 	return fmt.Errorf("look up %s: %w", id, err)
 }
 
-// openSeals creates the stream for a log's seals unless it exists.
-func (b *Broker) openSeals(ctx context.Context, id geo.CommitLog, replicas int, at *server.Placement) error {
-	if err := b.seals.Open(ctx, id, replicas, at); err != nil {
-		return err
-	}
-	b.relax(id)
-	return nil
-}
-
 // token returns the secret part of a stream's ingest subject.
 func (b *Broker) token(stream string) string { return access.Token(b.cfg.Secret, stream) }
 
-// relax disables per-message syncing for a log that Config.Lazy exempts.
-func (b *Broker) relax(id geo.CommitLog) {
-	if !b.cfg.SyncAlways || b.cfg.Lazy == nil || !b.cfg.Lazy(id) {
-		return
-	}
-	for _, stream := range []string{id.Stream(), storage.SealStream(id)} {
-		store := b.api.Store(stream)
-		if store == nil {
-			continue
-		}
-		if err := storage.RelaxSync(store); err != nil {
-			b.cfg.Log.Warn("could not disable per-message syncing, which another log requires; this log is slower than necessary", "log", id.String(), "error", err)
-		}
-	}
-}
-
-// enableGroupCommit lets the waiting messages of a log share a write, and an fsync if it is synced. In a cluster, Raft
-// forms the batches.
-//
-// Group commit also enforces Config.Reserved. Without it, a master could write at offsets that its successor reuses,
-// so a failure is then an error. Otherwise the log is only slower.
-func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
-	if b.cfg.clustered() || id.Control() {
-		return nil
-	}
-	err := storage.EnableGroupCommit(b.server(), id, b.cfg.Reserved)
-	if err == nil {
-		return nil
-	}
-	if b.cfg.Reserved != nil {
-		return fmt.Errorf("limit %s to its reserved offsets: %w", id, err)
-	}
-	b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "error", err)
-	return nil
-}
-
-// OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a
-// journal. During an election it waits until ctx is cancelled.
+// OpenJournal opens a journal, creating it if necessary. During an election it waits until ctx is cancelled.
 func (b *Broker) OpenJournal(ctx context.Context, cfg storage.JournalConfig) (journal Journal, err error) {
-	if b.store != nil {
-		err = b.api.Await(ctx, "journal "+cfg.Name, func() (err error) {
-			journal, err = orNil[Journal](b.store.OpenJournal(ctx, cfg.Name, int(b.cfg.MaxPayload)-storage.JournalReserve))
-			return err
-		})
-		return journal, err
-	}
-	return orNil[Journal](storage.OpenJournal(ctx, storage.JournalHome{
-		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.engine.Failing, Token: b.token,
-	}, cfg))
+	err = b.api.Await(ctx, "journal "+cfg.Name, func() (err error) {
+		journal, err = b.store.OpenJournal(ctx, cfg.Name, int(b.cfg.MaxPayload)-storage.JournalReserve)
+		return err
+	})
+	return journal, err
 }

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -109,7 +107,7 @@ func newPartOracle(t *testing.T, replica bool) *partOracle {
 	o.plain = natstest.Connect(t, plain)
 	must.Get(must.Get(o.plain.JetStream())(t).AddStream(&nats.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, AllowDirect: true}))(t)
 	o.store = must.Get(private.StoreOf(plain, server.DEFAULT_GLOBAL_ACCOUNT, orders.Stream()))(t)
-	stored := must.Get(o.broker.parts.Open(orders))(t)
+	stored := must.Get(o.broker.store.Open(orders))(t)
 	must.NoError(t, stored.Read(stored.Extent().Range, part.Escaped, func(e *entry.Entry) bool {
 		must.NoError(t, o.store.StoreRawMsg(string(e.Subject), e.Header, e.Body, uint64(e.Offset), e.Time, 0, false))
 		o.times = append(o.times, e.When())
@@ -211,37 +209,7 @@ func (o *partOracle) compareStates() {
 }
 
 func (o *partOracle) compareInfos() {
-	if UsesEngine {
-		o.compareStates()
-		return
-	}
-	for _, request := range oracleInfos {
-		endpoint := "STREAM.INFO." + orders.Stream()
-		var want server.JSApiStreamInfoResponse
-		must.NoError(o, o.broker.api.Call(deadline(o), endpoint, request, &want))
-		if want.Config.AllowDirect {
-			o.Fatal("JetStream serves the direct gets of a part")
-		}
-		got := apiResponse[server.JSApiStreamInfoResponse](o, o.client, endpoint, string(must.Get(json.Marshal(request))(o)))
-		asClientsSeeIt(want.StreamInfo, got.StreamInfo)
-		if !reflect.DeepEqual(got, want) {
-			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got, got.StreamInfo, want, want.StreamInfo)
-		}
-	}
-	var want server.JSApiStreamListResponse
-	must.NoError(o, o.broker.api.Call(deadline(o), "STREAM.LIST", nil, &want))
-	got := apiResponse[server.JSApiStreamListResponse](o, o.client, "STREAM.LIST", "")
-	if len(got.Streams) != len(want.Streams) {
-		o.Fatalf("the list has %d streams, want %d", len(got.Streams), len(want.Streams))
-	}
-	for i, info := range want.Streams {
-		if info.Config.Name == orders.Stream() {
-			asClientsSeeIt(info, got.Streams[i])
-			if !reflect.DeepEqual(got.Streams[i], info) {
-				o.Errorf("the list has\n%+v, want\n%+v", got.Streams[i], info)
-			}
-		}
-	}
+	o.compareStates()
 }
 
 // asClientsSeeIt applies the intended differences to JetStream's own info of a part.
@@ -287,23 +255,11 @@ func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *
 	entries[1499].Subject = []byte("orders.lone")
 	entries[1499].Body = []byte("the lone body")
 	produce(t, openOrigin(t, b), entries)
-	if UsesEngine && damage == nil {
+	if damage == nil {
 		must.NoError(t, b.store.Discard(t.Context(), orders, geo.Ranges{{First: 1500, Last: 1500}}))
 		return b, node
 	}
-	if UsesEngine {
-		storetest.Lose(t, orders, geo.Ranges{{First: 1500, Last: 1500}}, storetest.Broker{Data: cfg.Data, Store: b.store})
-		return b, node
-	}
-	if damage == nil {
-		must.Get(must.Get(b.api.LocalStore(orders.Stream()))(t).RemoveMsg(1500))(t)
-		return b, node
-	}
-	b.Close()
-	path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "1.blk")
-	must.NoError(t, os.WriteFile(path, damage(must.Get(os.ReadFile(path))(t)), 0o600))
-	b = openBroker(t, cfg)
-	openOrigin(t, b)
+	storetest.Lose(t, orders, geo.Ranges{{First: 1500, Last: 1500}}, storetest.Broker{Data: cfg.Data, Store: b.store})
 	return b, node
 }
 
@@ -355,71 +311,6 @@ func TestGetsDoNotPassDamage(t *testing.T) {
 	}
 }
 
-func TestPartAnswersOmitFillers(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	t.Parallel()
-	b := openBroker(t, testConfig(t, "us-east"))
-	produce(t, openOrigin(t, b), unkeyed(1, 1))
-	_, _, err := must.Get(b.api.LocalStore(orders.Stream()))(t).StoreMsg(storage.Filler(orders), nil, nil, 0)
-	must.NoError(t, err)
-	nc := connect(t, b)
-	for body, want := range map[string]string{
-		`{"seq":2}`: "404", `{"seq":2,"next_by_subj":">"}`: "404", `{"last_by_subj":"geomq.>"}`: "404", `{"last_by_subj":">"}`: "1",
-		`{"seq":1,"batch":5}`: "1 204", `{"multi_last":[">"]}`: "1 204",
-	} {
-		var got []string
-		for _, m := range directGet(t, nc, "", body) {
-			got = append(got, m.Header.Get(server.JSSequence)+m.Header.Get("Status"))
-			if pending := m.Header.Get(server.JSNumPending); pending != "" && pending != "0" {
-				t.Errorf("%s: %s are pending", body, pending)
-			}
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%s returns %s, want %s", body, got, want)
-		}
-	}
-	state := apiResponse[server.StreamInfo](t, nc, "STREAM.INFO."+orders.Stream(), `{"subjects_filter":">"}`).State
-	if state.Msgs != 1 || state.NumSubjects != 1 || len(state.Subjects) != 1 {
-		t.Errorf("the state is %+v", state)
-	}
-}
-
-// Earlier releases let JetStream serve direct gets, also at a mirror. An existing replica is looked up, and not opened again.
-func TestBrokerTakesOverDirectGets(t *testing.T) {
-	skipOnEngine(t, "streams for logs")
-	t.Parallel()
-	cfg := testConfig(t, "us-east")
-	b := openBroker(t, cfg)
-	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 1))
-	old := must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t).Config
-	old.AllowDirect = true
-	must.NoError(t, b.api.UpdateStream(deadline(t), old))
-	mirror := server.StreamConfig{Name: "COPY", Storage: server.FileStorage, Mirror: &server.StreamSource{Name: orders.Stream()}, MirrorDirect: true}
-	must.NoError(t, b.api.CreateStream(deadline(t), mirror))
-	b.Close()
-	cfg.Catalog = &testNode{}
-	b = openBroker(t, cfg)
-	await(t, func() bool {
-		part := must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t)
-		return !part.Config.AllowDirect && !must.Get(b.api.StreamInfo(deadline(t), mirror.Name))(t).Config.MirrorDirect
-	})
-
-	// A restarted broker answers before the log is opened, and from the moment at which it accepts connections.
-	nc := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0))
-	b.Close()
-	await(t, nc.IsReconnecting)
-	answered := make(chan error, 1)
-	go func() {
-		m, err := nc.Request("$JS.API.DIRECT.GET."+orders.Stream(), []byte(`{"seq":1}`), time.Minute)
-		if err == nil && string(m.Data) != "body of 1" {
-			err = errors.New(printMessages([]*nats.Msg{m}))
-		}
-		answered <- err
-	}()
-	openBroker(t, cfg)
-	must.NoError(t, <-answered)
-}
-
 func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 	t.Parallel()
 	r := openLogRegion(t, true, &testNode{})
@@ -461,7 +352,7 @@ func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 	for _, b := range followers {
 		b.Close()
 	}
-	await(t, func() bool { return !leader.parts.Leads(orders) })
+	await(t, func() bool { return !leader.store.Leads(orders) })
 	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if extent, err := leader.reader.Extent(short, orders); err == nil {
@@ -483,12 +374,7 @@ func TestRepeatedGetDoesNotPassACorruptSubject(t *testing.T) {
 	entries[10].Subject = []byte("orders.twice")
 	produce(t, openOrigin(t, b), entries)
 	b.Close()
-	if UsesEngine {
-		storetest.Corrupt(t, cfg.Data, orders, 11)
-	} else {
-		path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "2.blk")
-		must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("twice"), []byte("twicx"), 1), 0o600))
-	}
+	storetest.Corrupt(t, cfg.Data, orders, 11)
 	nc := connect(t, openBroker(t, cfg))
 	for range 20 {
 		if got := directGet(t, nc, ".orders.twice", "")[0].Header; got.Get("Status") != "500" {

@@ -19,9 +19,6 @@ import (
 )
 
 func TestLogKeepsItsConsumerAndSealsWhenItsCopiesChange(t *testing.T) {
-	if !UsesEngine {
-		t.Skip("only the storage engine moves parts between shards")
-	}
 	t.Parallel()
 	brokers := openCluster(t)
 	names := []string{brokers[0].Name(), brokers[1].Name(), brokers[2].Name()}
@@ -39,7 +36,7 @@ func TestLogKeepsItsConsumerAndSealsWhenItsCopiesChange(t *testing.T) {
 	expectCopies := func(want ...string) {
 		t.Helper()
 		must.Eventually(t, time.Minute, func() error {
-			info, err := l.stream().Info(t.Context())
+			info, err := l.info(t.Context())
 			if err != nil {
 				return err
 			}

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"geomq/broker/log/storage"
@@ -43,30 +42,32 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 	}
 }
 
-// A message that no Appender wrote fails the Reader after the earlier entries.
-func TestReaderStopsAtInvalidEntry(t *testing.T) {
-	skipOnEngine(t, "subjects for Appenders")
+func TestReaderFollowsAnAppender(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
-	ingest := strings.TrimSuffix(capturedBy(t, l), ">")
-	if _, err := l.broker.api.Conn.RequestWithContext(deadline(t), ingest+"orders.x", []byte("forged")); err != nil {
-		t.Fatal(err)
-	}
 	r, err := l.Read(deadline(t), 1, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
 	var got []entry.Entry
-	for err == nil {
-		var entries []entry.Entry
-		entries, err = r.Next(deadline(t))
-		for i := range entries {
-			got = append(got, entries[i].Clone())
+	for o := geo.Offset(1); o < 500; o += 100 {
+		if err := a.Append(deadline(t), makeEntries(o, o+99)); err != nil {
+			t.Fatal(err)
+		}
+		for len(got) < int(o)+99 {
+			entries, err := r.Next(deadline(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range entries {
+				got = append(got, entries[i].Clone())
+			}
 		}
 	}
-	if !errors.Is(err, entry.ErrStored) {
-		t.Fatalf("got %v", err)
-	}
-	sameEntries(t, got, makeEntries(1, 3))
+	sameEntries(t, got, makeEntries(1, 500))
 }

@@ -6,22 +6,11 @@ import (
 	"fmt"
 	"os"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
-
-// deletionsStream returns the stream of a log's deletion journal.
-func deletionsStream(id geo.CommitLog) string {
-	return storage.JournalStream("DELETIONS-" + id.Stream())
-}
-
-// streamsOf returns all streams that belong to a log.
-func streamsOf(id geo.CommitLog) []string {
-	return []string{id.Stream(), storage.SealStream(id), deletionsStream(id)}
-}
 
 // Remove deletes a replica with its seals and deletion journal. It waits until their files are gone from this server,
 // so that OpenReplica creates an empty log. It returns ErrRole for an origin. Remove is idempotent; repeat it after an
@@ -44,44 +33,8 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role streams.Role
 	} else if err != nil && !errors.Is(err, ErrNoLog) {
 		return err
 	}
-	if b.store != nil {
-		if err := b.store.Remove(ctx, id); err != nil {
-			return fmt.Errorf("remove %s: %w", id, err)
-		}
-		return nil
-	}
-	for _, stream := range streamsOf(id) {
-		if b.cfg.clustered() {
-			break // a cluster records removals in its meta group
-		}
-		if err := datadir.NoteRemoval(b.cfg.Data, stream); err != nil {
-			return fmt.Errorf("remove %s: %w", id, err)
-		}
-	}
-	// The seals go first, or a failure could leave them to the next log of that name.
-	if err := b.seals.ClearShared(ctx, id); err != nil {
-		return fmt.Errorf("remove the seals of %s: %w", id, err)
-	}
-	for _, stream := range streamsOf(id) {
-		if err := b.removeStream(ctx, stream); err != nil {
-			return fmt.Errorf("remove %s: %w", id, err)
-		}
-	}
-	b.consumers.Forget(ctx, id)
-	return nil
-}
-
-// finishRemoval completes an interrupted Remove before the log is recreated. Its marker would otherwise cause the new
-// log to be removed.
-func (b *Broker) finishRemoval(ctx context.Context, id geo.CommitLog) error {
-	defer b.configs.Lock(id.Stream())()
-	for _, stream := range streamsOf(id) {
-		if !datadir.Removing(b.cfg.Data, stream) {
-			continue
-		}
-		if err := b.removeStream(ctx, stream); err != nil {
-			return fmt.Errorf("finish its removal: %w", err)
-		}
+	if err := b.store.Remove(ctx, id); err != nil {
+		return fmt.Errorf("remove %s: %w", id, err)
 	}
 	return nil
 }
@@ -121,7 +74,6 @@ func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)...); err != nil {
 		return err
 	}
-	b.blocks.Forget(stream)
 	if b.cfg.clustered() {
 		return nil
 	}

@@ -34,11 +34,6 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
 			t.Fatalf("round %d: an old seal is back: %t, %v", round, ok, err)
 		}
-		if !UsesEngine { // only earlier releases have a journal for each log
-			if seq, err := removalJournal(t, b).Append(deadline(t), 0, "1", nil); err != nil || seq != 1 {
-				t.Fatalf("round %d: an old deletion is back: %d, %v", round, seq, err)
-			}
-		}
 		appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
 		if err := errors.Join(l.PutSeal(deadline(t), sealOf(0)), b.Remove(deadline(t), orders)); err != nil {
 			t.Fatal(err)
@@ -60,47 +55,6 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 	l = openReplica(t, openBroker(t, cfg), 1)
 	sameExtent(t, l, first, first+4, 5)
 	sameEntries(t, readTo(t, l, first, first+4), makeEntries(first, first+4))
-}
-
-// It is completed at the next start or before the log is recreated. The marker must never remove a newer log.
-func TestInterruptedRemovalIsCompleted(t *testing.T) {
-	skipOnEngine(t, "configuration files")
-	cfg := testConfig(t, "eu-west")
-	b := openBroker(t, cfg)
-	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 100))
-	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
-		t.Fatal(err)
-	}
-	b.Close()
-	removeMeta(t, b)
-	b = openBroker(t, cfg)
-	if err := datadir.AwaitGone(deadline(t), datadir.Stream(b.cfg.Data, orders.Stream())); err != nil {
-		t.Fatal("the start left it:", err)
-	}
-	l := openReplica(t, b, 501)
-	sameExtent(t, l, 501, 500, 0)
-	appendAll(t, l, storage.AppenderConfig{Last: 500}, makeEntries(501, 510))
-	b.Close()
-	b = openBroker(t, cfg)
-	sameExtent(t, openReplica(t, b, 1), 501, 510, 10)
-
-	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
-		t.Fatal(err)
-	}
-	l = openReplica(t, b, 901)
-	sameExtent(t, l, 901, 900, 0)
-	appendAll(t, l, storage.AppenderConfig{Last: 900}, makeEntries(901, 905))
-	b.Close()
-	b = openBroker(t, cfg)
-	sameExtent(t, openReplica(t, b, 1), 901, 905, 5)
-
-	b.Close()
-	removeMeta(t, b)
-	b = openBroker(t, cfg)
-	if err := b.Remove(deadline(t), orders); err != nil {
-		t.Fatal(err)
-	}
-	sameExtent(t, openReplica(t, b, 1201), 1201, 1200, 0)
 }
 
 // removeMeta deletes the configuration, as the server does first when it deletes a stream. The server does not load

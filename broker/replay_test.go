@@ -4,15 +4,12 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"os"
-	"path/filepath"
 	"slices"
 	"sync"
 	"testing"
 	"time"
 
 	"geomq/broker/log/storage"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/storetest"
 	"geomq/geo"
@@ -22,7 +19,7 @@ import (
 	"geomq/internal/testkit/parallel"
 )
 
-// replayed opens a Reader that reads from the store first.
+// replayed opens a Reader, and closes it when the test ends.
 func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Reader {
 	t.Helper()
 	r, err := l.Read(deadline(t), from, 1<<20)
@@ -30,9 +27,6 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Reader {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.Close() })
-	if !l.reading.Current() {
-		t.Fatal("the server's store is not used")
-	}
 	return r
 }
 
@@ -117,7 +111,7 @@ func TestReaderDuringCompaction(t *testing.T) {
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 1)
 	var deleted []geo.Offset
-	for o := geo.Offset(9001); o <= last-1; o += 2 { // enough to make the server rewrite the block
+	for o := geo.Offset(9001); o <= last-1; o += 2 { // enough to cause a rewrite of the segment
 		deleted = append(deleted, o)
 	}
 	if err := errors.Join(l.Trim(deadline(t), 8000), l.DeleteEntries(deadline(t), deleted)); err != nil {
@@ -158,7 +152,7 @@ func TestReaderFailsWhenLogIsGone(t *testing.T) {
 	}
 }
 
-// The server omits an entry whose checksum fails, so that verifying the block finds it missing.
+// A Reader omits an entry whose checksum fails, so that verifying the block finds it missing.
 func TestReaderSkipsCorruptEntry(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(t, "eu-west")
@@ -170,29 +164,9 @@ func TestReaderSkipsCorruptEntry(t *testing.T) {
 	}
 	appendAll(t, l, storage.AppenderConfig{}, all)
 	b.Close()
-	if UsesEngine {
-		lost := geo.OffsetsOf(geo.Ranges{storetest.Corrupt(t, cfg.Data, orders, 500)})
-		l = must.Get(openBroker(t, cfg).Lookup(deadline(t), orders))(t)
-		sameEntries(t, upTo(t, replayed(t, l, 1), 6000), except(all, lost...))
-		return
-	}
-	block := filepath.Join(datadir.Streams(cfg.Data), l.ID().Stream(), "msgs", "1.blk")
-	data, err := os.ReadFile(block)
-	if err != nil {
-		t.Fatal(err)
-	}
-	at := bytes.Index(data, all[499].Body)
-	if at < 0 {
-		t.Fatal("the first block does not hold offset 500")
-	}
-	data[at+100] ^= 4
-	if err := os.WriteFile(block, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if l, err = openBroker(t, cfg).Lookup(deadline(t), orders); err != nil {
-		t.Fatal(err)
-	}
-	sameEntries(t, upTo(t, replayed(t, l, 1), 6000), except(all, 500))
+	lost := geo.OffsetsOf(geo.Ranges{storetest.Corrupt(t, cfg.Data, orders, 500)})
+	l = must.Get(openBroker(t, cfg).Lookup(deadline(t), orders))(t)
+	sameEntries(t, upTo(t, replayed(t, l, 1), 6000), except(all, lost...))
 }
 
 func TestReaderClose(t *testing.T) {

@@ -7,11 +7,9 @@ import (
 
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/testkit/must"
 )
 
 // produce publishes entries verbatim, as a producer would.
@@ -164,46 +162,6 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 	sameEntries(t, got[:150], makeEntries(1, 150))
 	sameEntries(t, bare(got[150:]), bare(imitation))
 	sameExtent(t, l, 1, 10_151, 151)
-}
-
-// An old disk image has metadata that is newer than its entries. New messages at those offsets must not be decoded as
-// escaped.
-func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
-	skipOnEngine(t, "escaped entries in origins")
-	b := openBroker(t, testConfig(t, "us-east"))
-	l := openOrigin(t, b)
-	info, err := b.api.StreamInfo(deadline(t), orders.Stream())
-	if err != nil {
-		t.Fatal(err)
-	}
-	produce(t, l, makeEntries(1, 1))
-	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "1-50,90-99")); err != nil {
-		t.Fatal(err)
-	}
-	l = openOrigin(t, b)
-	want := []entry.Entry{forged(makeEntries(2, 2)[0])}
-	produce(t, l, want)
-	sameEntries(t, bare(readTo(t, l, 2, 2)), bare(want))
-	// Offset 1 is wrongly recorded as escaped, which must be an error.
-	r, err := l.Read(deadline(t), 1, 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, entry.ErrStored) {
-		t.Fatalf("got %v", err)
-	}
-	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "rubbish")); err != nil {
-		t.Fatal(err)
-	}
-	r = must.Get(l.Read(deadline(t), 1, 1<<20))(t)
-	defer r.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, streams.ErrMetadata) {
-		t.Fatalf("got %v", err)
-	}
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); !errors.Is(err, jsapi.ErrConflict) {
-		t.Fatalf("got %v", err)
-	}
 }
 
 // Only announced offsets may be written.

@@ -9,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/log/storage"
@@ -21,43 +20,20 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// writer is a method of writing a replica. The same tests run for each.
-type writer int
-
-const (
-	direct    writer = iota
-	published        // as at a broker that does not lead the stream
-)
-
-var writers = map[string]writer{"the server's own functions": direct, "publishes": published}
-
-// as makes the log use the method w.
-func (l *CommitLog) as(w writer) *CommitLog {
-	if w == published {
-		l.appending.Standalone = false
-		l.appending.Server = func() *server.Server { return nil }
-	}
-	return l
-}
-
 func TestReplicaRoundTrip(t *testing.T) {
 	t.Parallel()
-	for name, w := range writers {
-		t.Run(name, func(t *testing.T) {
-			l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1).as(w)
-			want := makeEntries(1, 3000)
-			var applied []geo.Offset
-			appendAll(t, l, storage.AppenderConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
-			sameEntries(t, readTo(t, l, 1, 3000), want)
-			for i := 1; i < len(applied); i++ {
-				if applied[i] <= applied[i-1] {
-					t.Fatalf("applied offsets went from %d to %d", applied[i-1], applied[i])
-				}
-			}
-			if applied[len(applied)-1] != 3000 {
-				t.Fatalf("last applied offset is %d", applied[len(applied)-1])
-			}
-		})
+	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
+	want := makeEntries(1, 3000)
+	var applied []geo.Offset
+	appendAll(t, l, storage.AppenderConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
+	sameEntries(t, readTo(t, l, 1, 3000), want)
+	for i := 1; i < len(applied); i++ {
+		if applied[i] <= applied[i-1] {
+			t.Fatalf("applied offsets went from %d to %d", applied[i-1], applied[i])
+		}
+	}
+	if applied[len(applied)-1] != 3000 {
+		t.Fatalf("last applied offset is %d", applied[len(applied)-1])
 	}
 }
 
@@ -105,15 +81,11 @@ func strangeEntries(limit int) []entry.Entry {
 
 func TestReplicaPreservesUnusualMessages(t *testing.T) {
 	t.Parallel()
-	for name, w := range writers {
-		t.Run(name, func(t *testing.T) {
-			b := openBroker(t, testConfig(t, "eu-west"))
-			l := openReplica(t, b, 1).as(w)
-			want := strangeEntries(int(b.MaxPayload()) - streams.Reserve)
-			appendAll(t, l, storage.AppenderConfig{}, want)
-			sameEntries(t, readTo(t, l, 1, geo.Offset(len(want))), want)
-		})
-	}
+	b := openBroker(t, testConfig(t, "eu-west"))
+	l := openReplica(t, b, 1)
+	want := strangeEntries(int(b.MaxPayload()) - streams.Reserve)
+	appendAll(t, l, storage.AppenderConfig{}, want)
+	sameEntries(t, readTo(t, l, 1, geo.Offset(len(want))), want)
 }
 
 // The test publishes unusual messages verbatim and replicates them.

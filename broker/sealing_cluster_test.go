@@ -3,17 +3,13 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
-	"sync"
 	"testing"
 	"time"
 
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/jsapi"
-	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -21,48 +17,20 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// sealCluster is a cluster whose brokers have no node, and so move seals only during moveSeals.
+// sealCluster is a cluster whose brokers have no node.
 type sealCluster struct {
 	*testing.T
 	brokers []*Broker
 }
 
-func TestClusterSharesOneSealStream(t *testing.T) {
+func TestSealsInACluster(t *testing.T) {
 	t.Parallel()
 	brokers := openBrokers(t, clusterConfigs(t))
-	for _, b := range brokers {
-		await(t, b.seals.AllReported)
-		b.runUntilClose(t.Context(), b.seals.Maintain)
-	}
 	run := func(name string, test func(sealCluster)) {
 		t.Run(name, func(t *testing.T) { test(sealCluster{t, brokers}) })
 	}
 	run("logs do not affect each other", sealCluster.checkIsolation)
-	run("seals survive their move", sealCluster.checkMove)
 	run("a backup has a stream for each log", sealCluster.checkBackup)
-	run("a dedicated stream is authoritative", sealCluster.checkStaleSharedSeals)
-}
-
-// moveSeals runs the move at all brokers until the subtest ends.
-func (c sealCluster) moveSeals() {
-	var moving sync.WaitGroup
-	c.Cleanup(moving.Wait)
-	for _, b := range c.brokers {
-		moving.Go(func() { upgrade.MoveSeals(c.Context(), b.seals) })
-	}
-}
-
-// createDedicated gives a log an empty seal stream of its own, as old data has it.
-func (c sealCluster) createDedicated(l *CommitLog) {
-	ctx := deadline(c.T)
-	shared, err := l.broker.api.StreamInfo(ctx, jsapi.SharedSeals)
-	must.NoError(c, err)
-	cfg := shared.Config
-	cfg.Name = storage.SealStream(l.id)
-	cfg.Subjects = []string{"geomq.seal." + l.broker.token(cfg.Name) + ".>"}
-	cfg.SubjectTransform.Source = cfg.Subjects[0]
-	must.NoError(c, jsapi.Retry(ctx, func() error { return l.broker.api.Create(ctx, cfg) }))
-	c.awaitDedicated(l.id, true)
 }
 
 // open returns a new log with seals for the blocks.
@@ -101,27 +69,12 @@ func (c sealCluster) expect(id geo.CommitLog, want ...geo.Seal) {
 	}
 }
 
-func (c sealCluster) awaitDedicated(id geo.CommitLog, want bool) {
-	c.Helper()
-	for _, b := range c.brokers {
-		testkit.Await(c.T, time.Minute, func(context.Context) error {
-			if b.api.Assigned(storage.SealStream(id)) != want {
-				return fmt.Errorf("%s has a dedicated stream at %s: %t", id, b.Name(), !want)
-			}
-			return nil
-		})
-	}
-}
-
 func (c sealCluster) checkIsolation() {
 	ctx := deadline(c.T)
 	a, b := c.open("A"), c.open("B")
 	for _, block := range []geo.Block{0, 1, 2, 5000} {
 		c.put(b, sealOf(block))
 		c.put(a, sealOf(block))
-	}
-	if c.brokers[0].api.Assigned(storage.SealStream(a.id)) {
-		c.Error("a new log has a dedicated stream")
 	}
 	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, storage.ErrSealed) {
 		c.Errorf("a different seal: %v, want ErrSealed", err)
@@ -132,7 +85,7 @@ func (c sealCluster) checkIsolation() {
 	must.NoError(c, c.brokers[0].Remove(ctx, a.id))
 	c.expect(c.open("A").id)
 
-	var many []geo.Block // too many to remove individually
+	var many []geo.Block
 	for block := range geo.Block(300) {
 		many = append(many, block)
 	}
@@ -140,26 +93,6 @@ func (c sealCluster) checkIsolation() {
 	must.NoError(c, large.TrimSeals(deadline(c.T), 299*geo.BlockSize+1))
 	c.expect(large.id, sealOf(299))
 	c.expect(b.id, sealOf(0), sealOf(1), sealOf(2), sealOf(5000))
-}
-
-func (c sealCluster) checkMove() {
-	skipOnEngine(c.T, "dedicated streams for seals")
-	l := c.open("MOVES")
-	c.createDedicated(l)
-	want := []geo.Seal{sealOf(3), sealOf(4), sealOf(900), sealOf(901)}
-	for _, seal := range want {
-		c.put(l, seal)
-	}
-	must.Get(l.broker.api.NewestAt(deadline(c.T), "GEOMQ-SEALS-MOVES@eu-west", "geomq.seal.3"))(c.T)
-	c.expect(l.id, want...)
-
-	c.moveSeals()
-	await(c.T, func() bool { // seals are added throughout the move
-		want = append(want, sealOf(want[len(want)-1].Block+1))
-		c.put(l, want[len(want)-1])
-		return !l.broker.api.Assigned(storage.SealStream(l.id))
-	})
-	c.expect(l.id, want...)
 }
 
 func (c sealCluster) checkBackup() {
@@ -174,7 +107,7 @@ func (c sealCluster) checkBackup() {
 	has := func(name string) bool {
 		return slices.ContainsFunc(all, func(s saved.Stream) bool { return s.Name == name })
 	}
-	if has(jsapi.SharedSeals) || !has(storage.SealStream(l.id)) {
+	if !has(storage.SealStream(l.id)) {
 		c.Fatalf("the backup has the streams %v", all)
 	}
 	stream, err := archives.Stream(ctx, "", storage.SealStream(l.id))
@@ -197,22 +130,4 @@ func (c sealCluster) checkBackup() {
 	must.NoError(c, err)
 	single.put(restored, sealOf(701))
 	single.expect(l.id, sealOf(2), sealOf(3), sealOf(700), sealOf(701))
-}
-
-// The shared stream may have seals from an interrupted move, and a recovery may since have sealed a block differently.
-func (c sealCluster) checkStaleSharedSeals() {
-	skipOnEngine(c.T, "dedicated streams for seals")
-	ctx := deadline(c.T)
-	l := c.open("OLD", 0, 1)
-	c.createDedicated(l)
-	c.expect(l.id)
-	if err := l.PutSeal(ctx, sealOf(2)); err == nil {
-		c.Fatal("a writer has continued after the seals that are now missing")
-	}
-	c.put(l, sealOf(0, 7))
-	c.put(l, sealOf(1))
-
-	c.moveSeals()
-	c.awaitDedicated(l.id, false)
-	c.expect(l.id, sealOf(0, 7), sealOf(1))
 }

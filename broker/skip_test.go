@@ -3,20 +3,13 @@ package broker
 import (
 	"context"
 	"errors"
-	"fmt"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
-
 	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit/parallel"
@@ -52,80 +45,28 @@ func sameExtent(t testing.TB, l *CommitLog, first, last geo.Offset, entries uint
 // The holes must be the same for a reader and after a restart.
 func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 	t.Parallel()
-	for name, w := range writers {
-		t.Run(name, func(t *testing.T) {
-			cfg := testConfig(t, "eu-west")
-			b := openBroker(t, cfg)
-			l := openReplica(t, b, 1).as(w)
-			a, err := l.Appender(deadline(t), storage.AppenderConfig{})
-			if err != nil {
-				t.Fatal(err)
-			}
-			defer a.Close()
-			steps := []error{
-				a.Append(deadline(t), makeEntries(1, 100)), a.Skip(deadline(t), 10_100), a.Append(deadline(t), makeEntries(10_101, 10_110)),
-				a.Skip(deadline(t), 10_111), a.Append(deadline(t), makeEntries(10_112, 10_120)), a.Settle(deadline(t)),
-			}
-			if err := errors.Join(steps...); err != nil {
-				t.Fatal(err)
-			}
-			want := append(append(makeEntries(1, 100), makeEntries(10_101, 10_110)...), makeEntries(10_112, 10_120)...)
-			sameExtent(t, l, 1, 10_120, uint64(len(want)))
-			sameEntries(t, readTo(t, l, 1, 10_120), want)
-			b.Close()
-			l = openReplica(t, openBroker(t, cfg), 1)
-			sameExtent(t, l, 1, 10_120, uint64(len(want)))
-			sameEntries(t, readTo(t, l, 1, 10_120), want)
-		})
-	}
-}
-
-func TestReaderSkipsFillers(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	t.Parallel()
-	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	leaveFillers(t, l, 0, 500)
-	r, err := l.Read(deadline(t), 1, 1<<20)
+	cfg := testConfig(t, "eu-west")
+	b := openBroker(t, cfg)
+	l := openReplica(t, b, 1)
+	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer r.Close()
-	if entries, err := r.NextStored(deadline(t)); len(entries) > 0 || err != nil {
-		t.Fatalf("fillers were read as %d entries, %v", len(entries), err)
+	defer a.Close()
+	steps := []error{
+		a.Append(deadline(t), makeEntries(1, 100)), a.Skip(deadline(t), 10_100), a.Append(deadline(t), makeEntries(10_101, 10_110)),
+		a.Skip(deadline(t), 10_111), a.Append(deadline(t), makeEntries(10_112, 10_120)), a.Settle(deadline(t)),
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 500}, makeEntries(501, 502))
-	entries, err := r.Next(deadline(t))
-	if err != nil || entries[0].Offset != 501 {
-		t.Fatalf("got %d entries, %v", len(entries), err)
+	if err := errors.Join(steps...); err != nil {
+		t.Fatal(err)
 	}
-}
-
-// leaveFillers writes fillers as a Skip that crashes before its purge would.
-func leaveFillers(t *testing.T, l *CommitLog, last, through geo.Offset) {
-	t.Helper()
-	subject := strings.TrimSuffix(capturedBy(t, l), ">") + storage.Filler(l.id)
-	for ; last < through; last++ {
-		filler := nats.NewMsg(subject)
-		filler.Header.Set(server.JSExpectedLastSeq, fmt.Sprint(last))
-		if _, err := l.broker.api.Conn.RequestMsgWithContext(deadline(t), filler); err != nil {
-			t.Fatal(err)
-		}
-	}
-}
-
-// Opening the log removes them, and skipping continues from there.
-func TestLeftoverFillersBecomeHoles(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	b := openBroker(t, testConfig(t, "eu-west"))
-	l := openReplica(t, b, 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
-	leaveFillers(t, l, 10, 300)
-	sameExtent(t, l, 1, 300, 300)
-	skip(t, l, 300, 1000)
-	sameExtent(t, l, 1, 1000, 10)
-	leaveFillers(t, l, 1000, 1200)
-	l = openReplica(t, b, 1)
-	sameExtent(t, l, 1, 1200, 10)
+	want := append(append(makeEntries(1, 100), makeEntries(10_101, 10_110)...), makeEntries(10_112, 10_120)...)
+	sameExtent(t, l, 1, 10_120, uint64(len(want)))
+	sameEntries(t, readTo(t, l, 1, 10_120), want)
+	b.Close()
+	l = openReplica(t, openBroker(t, cfg), 1)
+	sameExtent(t, l, 1, 10_120, uint64(len(want)))
+	sameEntries(t, readTo(t, l, 1, 10_120), want)
 }
 
 // Skip fails if the log does not end at the expected offset.
@@ -201,7 +142,7 @@ func skipAndHang(data string) {
 	<-ctx.Done()
 }
 
-// skipTwice purges twice in the log TWICE, so that the killed server loses the second purge.
+// skipTwice makes two adjacent holes in the log TWICE.
 func skipTwice(ctx context.Context, a Appender, name geo.LogName, through geo.Offset) error {
 	if name != "TWICE" {
 		return a.Skip(ctx, through)
@@ -209,7 +150,7 @@ func skipTwice(ctx context.Context, a Appender, name geo.LogName, through geo.Of
 	return errors.Join(a.Skip(ctx, through/2), a.Skip(ctx, through))
 }
 
-// The process is killed right after the skips, and then the index is removed too. The end must not move back.
+// The process is killed right after the skips. The end must not move back.
 func TestHoleSurvivesKill(t *testing.T) {
 	t.Parallel()
 	data := t.TempDir()
@@ -230,7 +171,7 @@ func TestHoleSurvivesKill(t *testing.T) {
 		t.Fatal(err)
 	}
 	_ = program.Wait() // killed
-	for _, without := range []string{"nothing", "index.db"} {
+	for start := range 2 {
 		b, err := Open(deadline(t), killedConfig(data))
 		if err != nil {
 			t.Fatal(err)
@@ -242,25 +183,16 @@ func TestHoleSurvivesKill(t *testing.T) {
 				t.Fatal(err)
 			}
 			if e := extentOf(t, l); e.Last != c.through {
-				t.Errorf("without %s, %s holds %+v, want the end %d", without, name, e, c.through)
+				t.Errorf("at start %d, %s holds %+v, want the end %d", start, name, e, c.through)
 			}
 			if l, err = b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: id}); err != nil {
 				t.Fatal(err)
 			}
 			if e := extentOf(t, l); e.Last != c.through || e.Entries != uint64(c.entries) {
-				t.Errorf("without %s, %s holds %+v once opened, want %d entries and the end %d", without, name, e, c.entries, c.through)
+				t.Errorf("at start %d, %s holds %+v once opened, want %d entries and the end %d", start, name, e, c.entries, c.through)
 			}
 		}
 		b.Close()
-		indexes, err := filepath.Glob(filepath.Join(data, "jetstream", datadir.AppAccount, "streams", "*", "msgs", "index.db"))
-		if err != nil || len(indexes) == 0 {
-			t.Fatalf("%v, %v", indexes, err)
-		}
-		for _, index := range indexes {
-			if err := os.Remove(index); err != nil {
-				t.Fatal(err)
-			}
-		}
 	}
 }
 
@@ -276,22 +208,4 @@ func BenchmarkSkip(b *testing.B) {
 			}
 		})
 	}
-}
-
-// Entries in the range are kept.
-func TestRemoveStraysDeletesOnlyFillers(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
-	leaveFillers(t, l, 10, 50)
-	if e := extentOf(t, l); e.Entries != 50 {
-		t.Fatalf("%d messages", e.Entries)
-	}
-	if err := l.RemoveStrays(deadline(t), geo.Ranges{{First: 5, Last: 50}}); err != nil {
-		t.Fatal(err)
-	}
-	if e := extentOf(t, l); e.Entries != 10 || e.Last != 50 {
-		t.Errorf("%d entries up to %d", e.Entries, e.Last)
-	}
-	sameEntries(t, readTo(t, l, 1, 10), makeEntries(1, 10))
 }

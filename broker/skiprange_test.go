@@ -1,19 +1,13 @@
 package broker
 
 import (
-	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 
 	"geomq/broker/log/storage"
-	"geomq/broker/server/datadir"
-	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
-// With SyncAlways, filling a million offsets would take half an hour. The result must be correct for any previous tail,
-// and after restarts with and without the server's index.
+// The result must be correct for any previous tail, and after a restart.
 func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 	t.Parallel()
 	const through = 1_000_000
@@ -41,18 +35,13 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 			appendAll(t, l, storage.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
 			skip(t, l, through+5, through+8)
 			want := append(makeEntries(c.left.First, c.left.Last), makeEntries(through+1, through+5)...)
-			for _, without := range []string{"", "index.db"} {
+			for start := range 2 {
 				if e := extentOf(t, l); e.Last != through+8 || e.Entries != uint64(len(want)) {
-					t.Errorf("without %q it holds %+v", without, e)
+					t.Errorf("at start %d it holds %+v", start, e)
 				}
 				sameEntries(t, readTo(t, l, c.left.First, through+5), want)
 				if err := b.Close(); err != nil {
 					t.Fatal(err)
-				}
-				if without != "" && !UsesEngine {
-					if err := os.Remove(filepath.Join(cfg.Data, "jetstream", datadir.AppAccount, "streams", orders.Stream(), "msgs", without)); err != nil {
-						t.Fatal(err)
-					}
 				}
 				b = openBroker(t, cfg)
 				l = openReplica(t, b, 1)
@@ -63,19 +52,5 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 			appendAll(t, l, storage.AppenderConfig{Last: through + 8}, makeEntries(through+9, through+9))
 			sameEntries(t, readTo(t, l, through+1, through+9), append(makeEntries(through+1, through+5), makeEntries(through+9, through+9)...))
 		})
-	}
-}
-
-func TestSupersededAppenderCannotSkip(t *testing.T) {
-	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	first, second := twoAppenders(t, l)
-	if err := second.Skip(deadline(t), 20); err != nil {
-		t.Fatal(err)
-	}
-	if err := first.Skip(deadline(t), 30); !errors.Is(err, jsapi.ErrFenced) {
-		t.Errorf("the superseded Appender returned %v", err)
-	}
-	if last := extentOf(t, l).Last; last != 20 {
-		t.Errorf("the log ends at %d", last)
 	}
 }

@@ -16,9 +16,6 @@ import (
 	"geomq/geo"
 )
 
-// newStore returns the broker's storage, which is started before each server.
-func newStore(b *Broker) *logstore.Store { return logstore.New(storeConfig(b)) }
-
 func storeConfig(b *Broker) logstore.Config {
 	cfg := logstore.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
@@ -43,13 +40,6 @@ func (b *Broker) isLazy(id geo.CommitLog) bool {
 	return !b.cfg.SyncAlways || (b.cfg.Lazy != nil && b.cfg.Lazy(id))
 }
 
-func (b *Broker) queued() int64 {
-	if b.store == nil {
-		return 0
-	}
-	return b.store.Queued()
-}
-
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
 func (b *Broker) systemWire() wire.Config {
 	dial := func(context.Context) (net.Conn, error) {
@@ -65,7 +55,7 @@ func (b *Broker) sendQueue() (publish.SendQueue, error) {
 	if b.server() == nil {
 		return nil, server.ErrServerNotRunning
 	}
-	sender, err := b.Sender(nil)
+	sender, err := b.Sender()
 	if err != nil {
 		return nil, err
 	}

@@ -32,9 +32,6 @@ type storeCluster struct {
 var ordersTopics = []geo.Topic{"orders.>"}
 
 func newStoreCluster(t *testing.T) *storeCluster {
-	if !UsesEngine {
-		t.Skip("only the storage engine")
-	}
 	t.Parallel()
 	cfgs := clusterConfigs(t)
 	return &storeCluster{t, cfgs, openBrokers(t, cfgs)}

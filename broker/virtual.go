@@ -32,8 +32,8 @@ func newVirtual(b *Broker) *virtual.Server {
 func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 	cfg := consumers.ManagerConfig{
 		Name: b.cfg.Name, Region: b.cfg.Cluster, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload),
-		Stores: b.parts, Reasons: holeReasons{b}, Clients: cursorClients{b}, Memory: b.memory, Log: b.cfg.Log,
-		Server: b.server, Token: access.Token(b.cfg.Secret, jsapi.CursorsStream), Cluster: b.reports, Store: b.store,
+		Stores: b.store, Reasons: holeReasons{b}, Clients: cursorClients{b}, Memory: b.memory, Log: b.cfg.Log,
+		Server: b.server, Cluster: b.reports, Store: b.store,
 	}
 	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)
@@ -77,7 +77,7 @@ func (v virtualBroker) Dial(ctx context.Context, name string) (*wire.Conn, error
 }
 
 func (v virtualBroker) Sender() (virtual.Sender, error) {
-	c, err := v.b.Sender(nil)
+	c, err := v.b.Sender()
 	if err != nil {
 		return nil, err
 	}

@@ -109,15 +109,11 @@ func UnpinGroup(body []byte) (string, error) {
 	return request.Group, nil
 }
 
-// page returns the consumers that a request for a list selects. It waits for imports, because the list would be incomplete.
+// page returns the consumers that a request for a list selects.
 func (m *Manager) page(ctx context.Context, id geo.CommitLog, body []byte, limit int) ([]*server.ConsumerInfo, server.ApiPaged, error) {
 	var request server.JSApiConsumersRequest
 	var all []*server.ConsumerInfo
 	err := jsapi.Decode(body, &request)
-	if err == nil {
-		p := m.partOf(id)
-		err = p.retry(ctx, func() error { return p.checkImported(ctx, anyName) })
-	}
 	if err == nil {
 		all, err = m.Infos(ctx, id)
 	}

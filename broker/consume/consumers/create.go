@@ -118,10 +118,10 @@ func (m *Manager) CheckReplicas(ctx context.Context, id geo.CommitLog, cfg *serv
 	if cfg.Replicas <= 1 {
 		return nil
 	}
-	if !m.host.clustered {
+	if m.cfg.Brokers <= 1 {
 		return server.NewJSStreamReplicasNotSupportedError()
 	}
-	info, err := m.api.Current(ctx, id.Stream())
+	info, err := m.cfg.Store.Info(ctx, id)
 	if err == nil && cfg.Replicas > info.Config.Replicas {
 		return server.NewJSConsumerReplicasExceedsStreamError()
 	}

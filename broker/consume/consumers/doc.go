@@ -6,9 +6,6 @@
 //	l := manager.Log(id, admissions, end)
 //	c, err := l.MakeConsumer(ctx, consumers.Config{Name: "billing", Topic: "orders.>"})
 //
-// Old data or a restore can leave JetStream consumers on a part. Until package upgrade has imported one, an operation on its name
-// waits for a few seconds, and then returns ErrImporting.
-//
 // # Rules
 //
 // A group's consumer is paused, and not admitted (gate.Admissions), while the group is assigned to another region. Only a
@@ -19,6 +16,5 @@
 //
 // # Failure
 //
-// A change is stored before its method returns. Every step can be interrupted and repeated. No stored cursor can be created before the
-// stream that stores cursors exists.
+// A change is stored before its method returns. Every step can be interrupted and repeated.
 package consumers

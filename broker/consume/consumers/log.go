@@ -47,16 +47,13 @@ func (l *Log) consumer(name string) gate.Consumer {
 	return gate.Consumer{Stream: l.id.Stream(), Name: name}
 }
 
-// Consumers returns the log's group consumers by name. It returns ErrImporting at once if that list would be incomplete.
+// Consumers returns the log's group consumers by name.
 func (l *Log) Consumers(ctx context.Context) (map[string]Consumer, error) {
 	var all []Consumer
-	err := ErrImporting
-	if !l.manager.imports.GroupsPending(l.id) {
-		err = l.retry(ctx, func() (err error) {
-			all, err = l.cursors.Consumers(ctx)
-			return err
-		})
-	}
+	err := l.retry(ctx, func() (err error) {
+		all, err = l.cursors.Consumers(ctx)
+		return err
+	})
 	if err != nil {
 		return nil, fmt.Errorf("list the consumers of %s: %w", l.id, err)
 	}
@@ -81,9 +78,6 @@ func (l *Log) Consumer(ctx context.Context, name string) (c Consumer, err error)
 func (l *Log) MakeConsumer(ctx context.Context, cfg Config) (c Consumer, err error) {
 	err = l.retry(ctx, func() (err error) {
 		if c, err = l.cursors.Update(ctx, cfg); !errors.Is(err, ErrNoConsumer) {
-			return err
-		}
-		if err := l.prepare(ctx, cfg.Name); err != nil {
 			return err
 		}
 		l.admissions.Shut(l.consumer(cfg.Name))

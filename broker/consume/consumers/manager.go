@@ -2,9 +2,6 @@ package consumers
 
 import (
 	"context"
-	"fmt"
-	"slices"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -13,36 +10,21 @@ import (
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
-	"geomq/internal/sys"
 )
 
 // Cluster reports on the other brokers of a region.
 type Cluster interface {
-	// AllReported reports whether each broker of a cluster of that size has been seen since this one started.
-	AllReported(brokers int) bool
 	// Cursors returns the number of cursors on a stream that one of them leads.
 	Cursors(stream string) int
-}
-
-// Imports knows the JetStream consumers that have yet to become cursors.
-type Imports interface {
-	// Pending returns their names on a part.
-	Pending(ctx context.Context, id geo.CommitLog) ([]string, error)
-	// PendingHere reports whether this broker's copy of a part has one of that name. It sends no request.
-	PendingHere(id geo.CommitLog, name string) bool
-	// GroupsPending reports whether this broker's copy of a part has one that belongs to a group.
-	GroupsPending(id geo.CommitLog) bool
 }
 
 // ManagerConfig describes a Manager.
 type ManagerConfig struct {
 	// Config needs no Host.
 	cursors.Config
-	Server func() *server.Server // returns the running server
-	// Token is the secret part of the subjects of the stream that stores cursors.
-	Token   string
+	Server  func() *server.Server // returns the running server
 	Cluster Cluster
-	// Store, if not nil, has the parts and their cursors.
+	// Store has the parts and their cursors.
 	Store *logstore.Store
 }
 
@@ -51,18 +33,13 @@ type Manager struct {
 	cfg     ManagerConfig
 	host    *host
 	service *cursors.Service
-	// These are set by Start.
-	api     *jsapi.Client
-	imports Imports
+	api     *jsapi.Client // set by Start
 }
 
 // NewManager returns a Manager, which must be closed. It reports lasting failures through ctx.
 func NewManager(ctx context.Context, cfg ManagerConfig) *Manager {
-	h := &host{server: cfg.Server, clustered: cfg.Brokers > 1}
+	h := &host{server: cfg.Server, store: cfg.Store}
 	cfg.Host = h
-	if cfg.Store != nil {
-		cfg.Host = storeHost{h, cfg.Store}
-	}
 	return &Manager{cfg: cfg, host: h, service: cursors.NewService(ctx, cfg.Config)}
 }
 
@@ -70,50 +47,14 @@ func NewManager(ctx context.Context, cfg ManagerConfig) *Manager {
 func (m *Manager) Cursors() *cursors.Service { return m.service }
 
 // Start begins to serve consumers.
-func (m *Manager) Start(api *jsapi.Client, imports Imports) {
+func (m *Manager) Start(api *jsapi.Client) {
 	m.api = api
-	m.imports = imports
 	m.host.api = api
-	m.host.state.init(api, m.cfg.Token, m.cfg.Brokers)
 	m.service.Start()
 }
 
 // Close stores the cursors, and waits until they have stopped.
 func (m *Manager) Close() { m.service.Close() }
-
-// PrepareCluster blocks until the stream that stores cursors exists and matches the cluster's size, or until ctx is cancelled.
-// If the first group created that stream, it would have to wait if the cluster had since restarted without one of its brokers.
-func (m *Manager) PrepareCluster(ctx context.Context) {
-	sys.Poll(ctx, time.Second, func() bool { return m.cfg.Cluster.AllReported(m.cfg.Brokers) })
-	task := sys.Task{Name: "prepare the stream for the cursors of consumers"}
-	task.Retry(ctx, time.Second, func() error { return m.host.state.prepare(ctx) })
-}
-
-// EnsureStateStream creates the stream that stores cursors if there is none. In a cluster, that fails until enough brokers for all
-// copies have started.
-func (m *Manager) EnsureStateStream(ctx context.Context) error {
-	if m.cfg.Store != nil || m.host.state.exists() {
-		return nil
-	}
-	err := m.host.state.prepare(ctx)
-	if err != nil && m.host.clustered {
-		return fmt.Errorf("%w; consumers wait for that stream, so start all brokers of %s", err, m.api.Cluster)
-	}
-	return err
-}
-
-// forgetTimeout limits Forget.
-const forgetTimeout = time.Second
-
-// Forget removes the stored cursors of a log that was removed.
-func (m *Manager) Forget(ctx context.Context, id geo.CommitLog) {
-	if m.cfg.Store != nil || !m.host.state.exists() {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, forgetTimeout)
-	defer cancel()
-	_ = m.host.state.of(id).Trim(ctx, 0) // otherwise the next stream of that name ignores and replaces them
-}
 
 // Info returns the info of a consumer. If there is none, the error is JetStream's.
 func (m *Manager) Info(ctx context.Context, id geo.CommitLog, name string) (info *server.ConsumerInfo, err error) {
@@ -138,13 +79,7 @@ func (m *Manager) Infos(ctx context.Context, id geo.CommitLog) (infos []*server.
 // Define creates or updates a client's consumer. Its results are those of cursors.Client.Define.
 func (m *Manager) Define(ctx context.Context, id geo.CommitLog, d cursors.Definition) (info *server.ConsumerInfo, latest geo.Offset, err error) {
 	p := m.partOf(id)
-	stored := cursors.MustStore(&d.Config)
 	err = p.retry(ctx, func() (err error) {
-		if stored {
-			if err := p.prepare(ctx, d.Config.Name); err != nil {
-				return err
-			}
-		}
 		info, latest, err = p.cursors.Define(ctx, d)
 		return err
 	})
@@ -188,8 +123,7 @@ func (m *Manager) CursorInfos(ctx context.Context, stream string) ([]*server.Con
 	return m.Infos(ctx, id)
 }
 
-// Export returns the stored cursors of a stream for a backup. In a cluster it omits those of groups, because a restore would need a
-// Raft group for each. They continue at the positions in the backup.
+// Export returns the stored cursors of a stream for a backup.
 func (m *Manager) Export(ctx context.Context, stream string) (all []server.SnapshotConsumerState, err error) {
 	id, err := geo.ParseLogOrView(stream)
 	if err != nil {
@@ -200,8 +134,5 @@ func (m *Manager) Export(ctx context.Context, stream string) (all []server.Snaps
 		all, err = p.cursors.Export(ctx)
 		return err
 	})
-	if m.host.clustered && m.cfg.Store == nil {
-		all = slices.DeleteFunc(all, func(c server.SnapshotConsumerState) bool { return cursors.OfGroup(c.ConsumerConfig) })
-	}
 	return all, err
 }

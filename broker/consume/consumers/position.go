@@ -62,8 +62,7 @@ func (l *Log) AckedStamp(name string) Stamp {
 	return stamp
 }
 
-// Acked returns a consumer's acknowledgement state, which is empty if the consumer does not exist. It does not wait for an election
-// or an import.
+// Acked returns a consumer's acknowledgement state, which is empty if the consumer does not exist. It does not wait for an election.
 func (l *Log) Acked(name string) (Acked, error) {
 	acked, err := l.cursors.Acked(context.Background(), name)
 	if errors.Is(err, ErrNoConsumer) {

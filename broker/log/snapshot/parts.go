@@ -20,7 +20,7 @@ import (
 
 // isPart reports whether a stream belongs in the storage engine.
 func (a *Archives) isPart(team, name string) bool {
-	return a.Store != nil && team == "" && logstore.IsOwn(name)
+	return team == "" && logstore.IsOwn(name)
 }
 
 // noPart converts the error for a part that this broker does not store.

@@ -17,7 +17,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -53,10 +52,6 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 	lenient.MaxMsgSize = jsapi.Unlimited
 	lenient.MaxConsumers = jsapi.Unlimited
 	lenient.Sealed = false
-	if a.compresses(s) {
-		// Only for the restore: a node turns compression on for each broker's copy, and not in the stream's settings.
-		lenient.Compression = server.S2Compression
-	}
 	var markers []geo.Offset
 	if len(s.Sources) > 0 {
 		lenient.MaxMsgs = jsapi.Unlimited
@@ -78,15 +73,6 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 		return nil
 	}
 	return jsapi.Retry(ctx, func() error { return a.api(s.Team).UpdateStream(ctx, cfg) })
-}
-
-// compresses reports whether s is a log or view whose files are compressed.
-func (a *Archives) compresses(s saved.Stream) bool {
-	log, is := s.Log()
-	if !is {
-		log, is = s.View()
-	}
-	return is && a.Compressed != nil && a.Compressed(log)
 }
 
 // Remove deletes a stream, if it exists.
@@ -156,15 +142,8 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	if isLog {
 		cfg.MaxAge = 0
 	}
-	// The transforms must be final. In a cluster, a broker may store a record before it learns of a later update.
 	switch {
-	case s.Role == "":
-	case s.Role == saved.Journal:
-		cfg.SubjectTransform = storage.JournalTransform(a.Seals.Token(s.Name))
-		cfg.Subjects = []string{cfg.SubjectTransform.Source}
-	case s.Role == saved.Seals:
-		cfg.SubjectTransform = storage.SealTransform(a.Seals.Token(s.Name))
-		cfg.Subjects = []string{cfg.SubjectTransform.Source}
+	case s.Role == "", s.Role == saved.Journal, s.Role == saved.Seals:
 	case !isLog:
 		return cfg, fmt.Errorf("it has the unknown role %q: restore it with the release that made the backup", s.Role)
 	case s.Role == saved.Replica:

@@ -36,9 +36,9 @@ import (
 
 	"geomq/broker/access/tenants"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -63,13 +63,9 @@ type Archives struct {
 	// Connect opens a connection as the internal user that is named after a team's account.
 	Connect func(user string) (*nats.Conn, error)
 	Secret  []byte
-	// Seals is needed only in a cluster.
-	Seals *storage.SealStreams
-	// Cursors returns the cursors of a stream on a standalone broker. It may be nil.
+	// Cursors returns the cursors of a log.
 	Cursors func(ctx context.Context, stream string) ([]server.SnapshotConsumerState, error)
-	// Compressed, if not nil, reports whether a log or view is restored to compressed files.
-	Compressed func(geo.CommitLog) bool
-	// Store, if not nil, has geomq's own streams.
+	// Store has geomq's own streams.
 	Store *logstore.Store
 }
 
@@ -90,34 +86,29 @@ func (a *Archives) api(team string) *jsapi.Client {
 // store returns a stream's store and the info that the store reports.
 func (a *Archives) store(team, name string) (server.StreamStore, *server.StreamInfo, error) {
 	store, err := a.api(team).LocalStore(name)
-	if errors.Is(err, storage.ErrUnsupported) {
+	if errors.Is(err, private.ErrUnsupported) {
 		return nil, nil, fmt.Errorf("read stream %s: %w", name, err)
 	}
 	if err != nil {
 		return nil, nil, fmt.Errorf("%w: %s", ErrNoStream, name)
 	}
-	return store, storage.InfoOf(store), nil
+	return store, infoOf(store), nil
 }
 
-// Streams lists the streams on this server, without Gaps and Consumers. It omits buckets that mirror a log and the
-// state of cursors, which nodes recreate.
+// Streams lists the streams on this server, without Gaps and Consumers. It omits buckets that mirror a log, which
+// nodes recreate.
 func (a *Archives) Streams(ctx context.Context) (all []saved.Stream, err error) {
 	for _, team := range append([]string{""}, a.Teams()...) {
 		names, err := a.api(team).Names(ctx)
 		if err != nil {
 			return nil, fmt.Errorf("list the streams: %w", err)
 		}
-		names = slices.DeleteFunc(names, func(name string) bool { return name == jsapi.CursorsStream })
-		names = withSealsByLog(names)
-		if team == "" && a.Store != nil {
+		if team == "" {
 			names = append(names, a.Store.Exports()...)
 		}
 		slices.Sort(names)
 		for _, name := range slices.Compact(names) {
 			s, err := a.summary(ctx, team, name)
-			if errors.Is(err, ErrNoStream) && a.Store == nil {
-				s, err = describeSharedSeals(ctx, a, team, name)
-			}
 			if errors.Is(err, ErrNoStream) || errors.Is(err, errBucketMirror) {
 				continue
 			}
@@ -157,9 +148,6 @@ func (a *Archives) summary(ctx context.Context, team, name string) (s saved.Stre
 	if s.Messages == 0 {
 		s.First = s.Last + 1
 	}
-	if s.Role != "" {
-		cfg.Subjects, cfg.SubjectTransform = nil, nil
-	}
 	s.Config, err = json.Marshal(cfg)
 	return s, err
 }
@@ -169,14 +157,6 @@ func (a *Archives) Stream(ctx context.Context, team, name string) (saved.Stream,
 	if a.isPart(team, name) {
 		return a.describePart(ctx, name)
 	}
-	s, err := a.describe(ctx, team, name)
-	if errors.Is(err, ErrNoStream) {
-		return describeSharedSeals(ctx, a, team, name)
-	}
-	return s, err
-}
-
-func (a *Archives) describe(ctx context.Context, team, name string) (saved.Stream, error) {
 	store, _, err := a.store(team, name)
 	if err != nil {
 		return saved.Stream{}, err
@@ -222,17 +202,10 @@ func (a *Archives) Messages(ctx context.Context, team, name string, r geo.Range,
 		return noPart(name, a.Store.Export(ctx, name, r, each))
 	}
 	store, err := a.awaitOffset(ctx, team, name, r.Last)
-	if errors.Is(err, ErrNoStream) {
-		seals, err := findSharedSeals(ctx, a, team, name)
-		if err != nil {
-			return err
-		}
-		return seals.Scan(ctx, r, each)
-	}
 	if err != nil {
 		return err
 	}
-	return storage.Scan(ctx, store, name, r, each)
+	return scan(ctx, store, name, r, each)
 }
 
 // consumers returns the consumers that outlive their clients.
@@ -242,9 +215,6 @@ func (a *Archives) consumers(ctx context.Context, store server.StreamStore, team
 		localStates = a.reportedStates
 	}
 	found, err := localStates(ctx, store, team, name)
-	if err == nil && team == "" && a.Cursors != nil {
-		found, err = a.addCursors(ctx, name, found) // last, because an import deletes a consumer only after it has stored the cursor
-	}
 	if err != nil {
 		return nil, fmt.Errorf("read the consumers of %s: %w", name, err)
 	}
@@ -263,15 +233,6 @@ func encodeConsumers(found []server.SnapshotConsumerState) (all []json.RawMessag
 		all = append(all, text)
 	}
 	return all, nil
-}
-
-// addCursors adds the cursors of a stream to its JetStream consumers, and replaces those that they were imported from.
-func (a *Archives) addCursors(ctx context.Context, name string, consumers []server.SnapshotConsumerState) ([]server.SnapshotConsumerState, error) {
-	cursors, err := a.Cursors(ctx, name)
-	imported := func(c server.SnapshotConsumerState) bool {
-		return slices.ContainsFunc(cursors, func(cursor server.SnapshotConsumerState) bool { return nameOf(cursor) == nameOf(c) })
-	}
-	return append(slices.DeleteFunc(consumers, imported), cursors...), err
 }
 
 // localStates returns the exact consumer states on a standalone server.

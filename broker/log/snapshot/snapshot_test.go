@@ -117,12 +117,8 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 		t.Error("a retried message is not deduplicated")
 	}
 	var info server.JSApiConsumerInfoResponse // it is a JetStream consumer until a node imports it
-	if broker.UsesEngine {
-		reply := must.Get(copied.Conn().RequestWithContext(t.Context(), "$JS.API.CONSUMER.INFO."+id.Stream()+".reader", nil))(t)
-		must.NoError(t, json.Unmarshal(reply.Data, &info))
-	} else {
-		must.NoError(t, to.Archives().API.Read(t.Context(), "CONSUMER.INFO."+id.Stream()+".reader", nil, &info))
-	}
+	reply := must.Get(copied.Conn().RequestWithContext(t.Context(), "$JS.API.CONSUMER.INFO."+id.Stream()+".reader", nil))(t)
+	must.NoError(t, json.Unmarshal(reply.Data, &info))
 	if info.AckFloor.Stream != 1 || info.NumAckPending != 1 || info.Delivered.Stream != 5 {
 		t.Errorf("the consumer is at %+v", info.ConsumerInfo)
 	}
@@ -134,9 +130,7 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 // Each broker of a cluster transforms the subject of a record when it stores it, and learns of a stream's update on its own
 // schedule. If a restored journal needed an update, a slow broker would store the first records under a wrong key.
 func TestRestoredJournalNeedsNoUpdate(t *testing.T) {
-	if broker.UsesEngine {
-		t.Skip("only JetStream's store transforms subjects")
-	}
+	t.Skip("only JetStream's store transforms subjects")
 	t.Parallel()
 	from, to := open(t, "one"), open(t, "another")
 	cfg := storage.JournalConfig{Name: "QUEUES"}

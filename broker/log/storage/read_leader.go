@@ -58,7 +58,7 @@ type readReply struct {
 type ReadServer struct {
 	Parts part.Stores
 	// Sender returns a Sender for the replies, which may exceed max_payload.
-	Sender func(streams []string) (*embedded.Sender, error)
+	Sender func() (*embedded.Sender, error)
 	// Suspect is called with an offset whose file may be corrupt.
 	Suspect func(geo.CommitLog, geo.Offset)
 }
@@ -71,7 +71,7 @@ func (s ReadServer) Serve(conn *nats.Conn, broker string) error {
 			rpc.Reply(m, reply.encode())
 			return
 		}
-		if sender, err := s.Sender([]string{request.Stream}); err == nil { // otherwise the copy is gone, and the request is repeated
+		if sender, err := s.Sender(); err == nil { // otherwise the copy is gone, and the request is repeated
 			sender.Send(m.Reply, m.Reply, "", nil, reply.encode())
 		}
 	})

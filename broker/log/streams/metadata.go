@@ -2,6 +2,7 @@ package streams
 
 import (
 	"errors"
+	"fmt"
 	"maps"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -27,8 +28,8 @@ const (
 	promise = "geomq.promise"
 	// DoubtKey names the broker whose power failure may have lost acknowledged entries. See Doubt.
 	DoubtKey = "geomq.doubt"
-	// merged is the position of a merged view whose last entry was removed.
-	merged = "geomq.merged"
+	// MergedKey is the position of a merged view whose last entry was removed.
+	MergedKey = "geomq.merged"
 	// GapsKey lists the ranges that an operator has accepted as missing here.
 	GapsKey = "geomq.gaps"
 	// RetiredKey is the reason why an origin is permanently closed to producers.
@@ -42,15 +43,6 @@ const (
 // ErrMetadata means that a log's stream metadata cannot be parsed, because something other than geomq modified it. The
 // metadata must be restored.
 var ErrMetadata = errors.New("invalid stream metadata")
-
-// Metadata reads and writes a CommitLog's metadata.
-type Metadata struct {
-	id     geo.CommitLog
-	stream Stream
-}
-
-// MetadataOf returns the Metadata of a log.
-func MetadataOf(id geo.CommitLog, stream Stream) Metadata { return Metadata{id, stream} }
 
 // WithMetadata returns a copy of cfg with one metadata value set, or removed if value is empty.
 func WithMetadata(cfg server.StreamConfig, key, value string) server.StreamConfig {
@@ -72,4 +64,25 @@ func WithRangesCut(cfg server.StreamConfig, key string, r geo.Range) (server.Str
 		return cfg, err
 	}
 	return WithMetadata(cfg, key, FormatRanges(set.Intersect(r))), nil
+}
+
+// WithPromise returns c with the given bound, unless it has a higher one.
+func WithPromise(c server.StreamConfig, seen, ceiling geo.Offset) (server.StreamConfig, error) {
+	had, top, err := PromiseOf(&c)
+	if err != nil || ceiling <= top {
+		return c, err
+	}
+	return WithMetadata(c, promise, fmt.Sprintf("%d %d", max(seen, had), ceiling)), nil
+}
+
+// PromiseOf returns the bound that WithPromise has stored, or zeros.
+func PromiseOf(c *server.StreamConfig) (seen, ceiling geo.Offset, err error) {
+	text := c.Metadata[promise]
+	if text == "" {
+		return 0, 0, nil
+	}
+	if _, err := fmt.Sscanf(text, "%d %d", &seen, &ceiling); err != nil {
+		return 0, 0, fmt.Errorf("%w: %s of stream %s is %q: %w", ErrMetadata, promise, c.Name, text, err)
+	}
+	return seen, ceiling, nil
 }

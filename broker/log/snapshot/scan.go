@@ -1,4 +1,4 @@
-package storage
+package snapshot
 
 import (
 	"context"
@@ -12,11 +12,8 @@ import (
 	"geomq/geo/entry"
 )
 
-// ErrUnsupported is returned if the nats-server version gives no direct access to stores.
-var ErrUnsupported = private.ErrUnsupported
-
-// InfoOf returns the state of any stream's store, and its configuration unless it is in memory.
-func InfoOf(store server.StreamStore) *server.StreamInfo {
+// infoOf returns the state of any stream's store, and its configuration unless it is in memory.
+func infoOf(store server.StreamStore) *server.StreamInfo {
 	info := private.StoreInfo(store)
 	if info == nil {
 		info = &server.StreamInfo{}
@@ -25,8 +22,8 @@ func InfoOf(store server.StreamStore) *server.StreamInfo {
 	return info
 }
 
-// Scan calls each for the messages in r of the named stream's store, as they are stored. A message is valid only during the call.
-func Scan(ctx context.Context, store server.StreamStore, name string, r geo.Range, each func(*entry.Entry) error) error {
+// scan calls each for the messages in r of the named stream's store, as they are stored. A message is valid only during the call.
+func scan(ctx context.Context, store server.StreamStore, name string, r geo.Range, each func(*entry.Entry) error) error {
 	var loaded server.StoreMsg
 	m := private.AsMessage(&loaded)
 	for next := r.First; next <= r.Last; next = geo.Offset(m.Sequence) + 1 {

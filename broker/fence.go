@@ -1,0 +1,180 @@
+package broker
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"geomq/broker/log/storage"
+	"geomq/broker/log/streams"
+	"geomq/geo"
+)
+
+// Fence removes an origin's topics from its stream, so that only an Appender can write it. It returns the log's exact
+// end, after all messages that the server had accepted. Retention by size and count is suspended while the log is
+// fenced. The fence survives restarts and OpenOrigin, until Unfence.
+//
+// For a replica, Fence only returns the exact end.
+func (l *CommitLog) Fence(ctx context.Context) (geo.Offset, error) {
+	if l.role == streams.Origin {
+		err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+			return streams.Fence(info.Config, l.id, l.broker.cfg.Secret), nil
+		})
+		if err != nil {
+			return 0, fmt.Errorf("fence %s: %w", l.id, err)
+		}
+	}
+	end, err := l.broker.store.End(ctx, l.id)
+	if err != nil {
+		return 0, fmt.Errorf("fence %s: %w", l.id, err)
+	}
+	return end, nil
+}
+
+// Unfence restores the stream's topics and retention limits, and cuts the ranges announced by BeginRestore at the log's
+// end. It fails with ErrDoubt if entries may be lost, and with ErrHoles if the offsets before the newest epoch have not
+// been skipped. It returns a *jsapi.ConflictError if a client's stream or another log captures any of the topics.
+func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
+	if l.role == streams.Replica {
+		return fmt.Errorf("unfence %s: %w: a replica has no topics", l.id, streams.ErrRole)
+	}
+	if err := l.broker.claim(ctx, l.id, topics); err != nil {
+		return fmt.Errorf("unfence %s: %w", l.id, err)
+	}
+	fenced, err := l.Fenced(ctx)
+	if err == nil && fenced {
+		err = l.EndRestore(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+		if who := info.Config.Metadata[streams.DoubtKey]; who != "" {
+			return info.Config, fmt.Errorf("%w by %s", storage.ErrDoubt, who)
+		}
+		if own := streams.Extent(info); own.Epochs.Latest().First > own.Last+1 { // the previous leader may have just started the epoch
+			return info.Config, fmt.Errorf("%w: it begins at %d, and the log ends at %d", storage.ErrHoles, own.Epochs.Latest().First, own.Last)
+		}
+		next := streams.Unfence(info.Config)
+		spread, err := streams.SpreadOf(&info.Config)
+		if err != nil {
+			return next, err
+		}
+		next.Subjects = streams.Subjects(l.id, topics, spread, streams.Entrances[0], l.broker.cfg.Secret)
+		next.SubjectTransform = streams.OriginTransform(l.id, next.Replicas, l.broker.cfg.Secret)
+		if spread.Several() {
+			next = streams.WithMetadata(next, streams.TopicsKey, streams.Joined(topics))
+		}
+		return next, nil
+	})
+	if err != nil {
+		return fmt.Errorf("unfence %s: %w", l.id, err)
+	}
+	return nil
+}
+
+// Fenced reports whether only an Appender can write the stream, which is always true for a replica.
+func (l *CommitLog) Fenced(ctx context.Context) (bool, error) {
+	if l.role == streams.Replica {
+		return true, nil
+	}
+	info, err := l.info(ctx)
+	if err != nil {
+		return false, err
+	}
+	return streams.IsFenced(&info.Config), nil
+}
+
+// An origin stores entries as producers sent them, except that restored entries are escaped as in a replica. The
+// content cannot distinguish the two, since a producer could send the same bytes. The escaped offsets are therefore
+// recorded before the first such entry is written, and corrected before producers resume.
+
+// BeginRestore announces that an Appender will write a fenced origin from its end up to through. It can be repeated,
+// including after a crash.
+func (l *CommitLog) BeginRestore(ctx context.Context, through geo.Offset) error {
+	last, err := l.fencedEnd(ctx)
+	if err != nil {
+		return fmt.Errorf("restore %s up to %d: %w", l.id, through, err)
+	}
+	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+		escaped, err := streams.Escaped(&info.Config)
+		if err != nil {
+			return info.Config, err
+		}
+		escaped = escaped.Add(geo.Range{First: last + 1, Last: through})
+		escaped = escaped.Intersect(geo.Range{First: geo.Offset(info.State.FirstSeq), Last: max(through, last)})
+		return streams.WithMetadata(info.Config, streams.EscapedKey, streams.FormatRanges(escaped)), nil
+	})
+	if err != nil {
+		return fmt.Errorf("restore %s up to %d: %w", l.id, through, err)
+	}
+	return nil
+}
+
+// fencedEnd returns the exact end of a fenced origin.
+func (l *CommitLog) fencedEnd(ctx context.Context) (geo.Offset, error) {
+	if fenced, err := l.Fenced(ctx); err != nil {
+		return 0, err
+	} else if l.role == streams.Replica || !fenced {
+		return 0, fmt.Errorf("%w: it is not a fenced origin", streams.ErrRole)
+	}
+	return l.broker.store.End(ctx, l.id)
+}
+
+// EndRestore drops the announced offsets that were not written or that retention has removed. No Appender may be
+// active.
+func (l *CommitLog) EndRestore(ctx context.Context) error {
+	end, err := l.fencedEnd(ctx)
+	if err != nil {
+		return fmt.Errorf("finish restoring %s: %w", l.id, err)
+	}
+	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+		return streams.WithRangesCut(info.Config, streams.EscapedKey, geo.Range{First: geo.Offset(info.State.FirstSeq), Last: end})
+	})
+	if err != nil {
+		return fmt.Errorf("finish restoring %s: %w", l.id, err)
+	}
+	return nil
+}
+
+// Announced returns the last offset announced by BeginRestore, or 0.
+func (l *CommitLog) Announced(ctx context.Context) (geo.Offset, error) {
+	info, err := l.info(ctx)
+	if err != nil {
+		return 0, err
+	}
+	escaped, err := streams.Escaped(&info.Config)
+	if err != nil || len(escaped) == 0 {
+		return 0, err
+	}
+	return escaped[len(escaped)-1].Last, nil
+}
+
+// Respread durably records a new queue assignment for a fenced origin, starting with the epoch that epochs adds.
+// Unfence applies it.
+func (l *CommitLog) Respread(ctx context.Context, epochs geo.Epochs, s geo.Spread, topics []geo.Topic) error {
+	if err := epochs.Validate(); err != nil {
+		return fmt.Errorf("change the queue assignment of %s: %w", l.id, err)
+	}
+	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+		if l.role == streams.Replica || !streams.IsFenced(&info.Config) {
+			return info.Config, fmt.Errorf("%w: it is not a fenced origin", streams.ErrRole)
+		}
+		if known := streams.Extent(info).Epochs; !epochs.Extends(known) {
+			return info.Config, fmt.Errorf("%w: %s does not extend %s", geo.ErrEpochs, epochs.Describe(), known.Describe())
+		}
+		var spread, topicList string
+		if s.Several() {
+			spread, topicList = s.String(), streams.Joined(topics)
+		}
+		next := streams.WithMetadata(info.Config, streams.EpochsKey, epochs.String())
+		next = streams.WithMetadata(next, streams.SpreadKey, spread)
+		next = streams.WithMetadata(next, streams.TopicsKey, topicList)
+		return next, nil
+	})
+	if err != nil {
+		return fmt.Errorf("change the queue assignment of %s: %w", l.id, err)
+	}
+	return nil
+}
