@@ -65,6 +65,9 @@ func (s *supervisor) awaitFailure(ctx context.Context) error {
 		if err := s.shared.Broker.Engine().Failing(); err != nil {
 			return err
 		}
+		if err := s.shared.Broker.Store().TakeFailure(); err != nil {
+			s.events.EngineFailing(err.Error())
+		}
 	}
 }
 

@@ -60,6 +60,7 @@ type Config struct {
 type Store struct {
 	cfg         Config
 	engine      atomic.Pointer[engine.Engine] // nil while the Store is stopped
+	failure     atomic.Pointer[error]         // what TakeFailure returns next
 	definitions definitionCache
 	findings    findings
 	// replacing is held by Replace, whose entries are a hole for a moment, and to find the holes that are trimmed.
@@ -95,7 +96,7 @@ func (s *Store) Start(ctx context.Context) error {
 	cfg := engine.Config{
 		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, Offline: s.cfg.Offline, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
-		Repaired: s.findings.addRepaired,
+		Repaired: s.findings.addRepaired, Failed: func(err error) { s.failure.Store(&err) },
 	}
 	if s.clustered() {
 		cfg.Region = s.cfg.Roster.Brokers()

@@ -39,6 +39,14 @@ func (s *Store) reportLostTails(ctx context.Context, e *engine.Engine) error {
 	return nil
 }
 
+// TakeFailure returns why a shard has failed since the last call, or nil. The engine opens it again by itself.
+func (s *Store) TakeFailure() error {
+	if err := s.failure.Swap(nil); err != nil {
+		return *err
+	}
+	return nil
+}
+
 // Failing returns why the Store must be stopped and started again, or nil. That is never because of a replicated shard, which
 // other brokers take over while it is opened again.
 func (s *Store) Failing() error {

@@ -38,6 +38,8 @@ type Config struct {
 	// Offline is set for an Engine that receives no publishes. It does not use App, and hands over no leadership.
 	Offline bool
 
+	// Failed, if set, is called when a shard has failed, before it is opened again. It must not block.
+	Failed func(error)
 	// Repaired is that of shard.Options.
 	Repaired func(geo.CommitLog, geo.Ranges)
 

@@ -95,6 +95,9 @@ func (s *supervisor) run(ctx context.Context) {
 		if time.Since(failedAt) > 2*maxReopenDelay {
 			e.cfg.Log.Error("a shard has failed, and is opened again", "error", err)
 			backoff.Reset()
+			if e.cfg.Failed != nil {
+				e.cfg.Failed(err)
+			}
 		}
 		failedAt = time.Now()
 		if vfs.IsFull(err) {

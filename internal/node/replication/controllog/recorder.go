@@ -39,7 +39,7 @@ func (rec Recorder) Started(version string, before checkpoint.Previous, features
 	}
 }
 
-// EngineFailing records why the node has restarted its broker.
+// EngineFailing records why the node has restarted its broker, or one of its shards.
 func (rec Recorder) EngineFailing(why string) {
 	rec.Record(control.Record{Kind: control.EngineFailing, Key: string(control.EngineFailing) + "/" + rec.Node, Text: why})
 }
