@@ -34,7 +34,7 @@ one CommitLog (ORDERS@us-east). Without it, all logs are verified.
 
 verify reads every broker's copy, and names a follower REGION/NODE. With
 --brokers=false it reads only the leader's copy in each region. The output lists
-the brokers that were read. A block in it is 1,024 offsets, not a block file.
+the brokers that were read. A block in it is 1,024 offsets.
 
 With --quick it compares the leaders' stored seals, and reads only the messages
 that are not sealed yet or known to be damaged. That does not detect a message

@@ -43,7 +43,7 @@ func verifiedLines(out term.Output, log geo.CommitLog, v copies.Verification) []
 		lines = append(lines, fmt.Sprintf("  and %s more", plural(int(hidden), "differing block")))
 	}
 	if mayBeDamaged(v) {
-		lines = append(lines, "  if a block file is missing or corrupt, its node repairs it automatically: see geomq events, then run verify again")
+		lines = append(lines, "  if a file is missing or corrupt, its node repairs it automatically: see geomq events, then run verify again")
 	}
 	if len(v.Sides) > 0 {
 		lines = append(append(lines, ""), sideBySide(v.Sides).Lines(out)...)

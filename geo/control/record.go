@@ -54,7 +54,7 @@ const (
 	LossAccepted       Kind = "loss.accepted"    // an operator accepted a possible loss, or data loss in an operation
 	LedgerAdded        Kind = "ledger.added"     // entries were orphaned
 	DiskState          Kind = "disk.state"       // a node's disk has crossed a threshold
-	FileRepaired       Kind = "file.repaired"    // a damaged file, other than one of a log's block files, was repaired
+	FileRepaired       Kind = "file.repaired"    // a damaged file, other than one with a log's entries, was repaired
 	EngineFailing      Kind = "engine.failing"   // a broker refuses writes
 	GroupDefined       Kind = "group.defined"    // a consumer group's definition; Payload is a group.Definition
 	GroupAdopted       Kind = "group.adopted"    // a consumer group took over a durable consumer; its Payload has the position

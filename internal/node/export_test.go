@@ -215,11 +215,6 @@ func (n *Node) TailSafe(id geo.CommitLog) (bool, string) {
 	return n.shared.DataDir.Marker.TailSafe(id.Stream())
 }
 
-// Forget drops a replica's metadata, which is the first step of a rebuild.
-func (n *Node) Forget(ctx context.Context, id geo.CommitLog) error {
-	return n.shared.Records.Forget(ctx, id)
-}
-
 // HalfPause interrupts the pausing of a group's consumer, so that its members are blocked but the broker was not
 // notified.
 func (n *Node) HalfPause(id geo.CommitLog, group string) error {

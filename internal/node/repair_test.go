@@ -1,12 +1,9 @@
 package node_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
@@ -322,19 +319,4 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 		}
 	}
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(900))
-}
-
-// corrupt flips a bit in the first block of a region's replica.
-func (w *deployment) corrupt(region geo.Region, body string) {
-	w.t.Helper()
-	path := filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream(), "msgs", "1.blk")
-	block, err := os.ReadFile(path)
-	at := bytes.Index(block, []byte(body))
-	if err != nil || at < 0 {
-		w.t.Fatalf("%s holds no %q: %v", path, body, err)
-	}
-	block[at] ^= 1
-	if err := os.WriteFile(path, block, 0o600); err != nil {
-		w.t.Fatal(err)
-	}
 }

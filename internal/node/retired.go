@@ -28,7 +28,7 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 		return r.components.views.Remove(ctx, id)
 	}
 	remove := func(ctx context.Context, w *worker) error {
-		if err := r.shared.Records.Forget(ctx, id); err != nil {
+		if err := r.shared.Records.Deletions.Drop(ctx, id); err != nil {
 			return err
 		}
 		return w.copy.Remove(ctx)

@@ -28,7 +28,7 @@ type Event struct {
 	// Log is the CommitLog that the event concerns, if any.
 	Log string `json:"log,omitempty"`
 	// Text describes the event. Data is an OperationRecord for the kinds region.order and order.given. For log.repaired
-	// after a repair of block files, it has the restored ranges in "offsets". It is otherwise absent.
+	// after a repair of entries, it has the restored ranges in "offsets". It is otherwise absent.
 	Text string          `json:"text"`
 	Data json.RawMessage `json:"data,omitempty"`
 }

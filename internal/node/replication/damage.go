@@ -216,14 +216,11 @@ func (r *copyRepair) verify(ctx context.Context, entries []entry.Entry) error {
 // sealRepairer implements scrub.Repairer.
 type sealRepairer struct{ *Copy }
 
-// Evict does nothing, because package integrity reads all chunks from the disk.
-func (sealRepairer) Evict(geo.Range) {}
-
-func (c sealRepairer) Repair(ctx context.Context, r geo.Range) bool {
-	return len(c.repairEntries(ctx, c.repairHolders(), geo.Ranges{r}).restored) > 0 // it reports what is left
+func (c sealRepairer) Repair(ctx context.Context, r geo.Range) {
+	c.repairEntries(ctx, c.repairHolders(), geo.Ranges{r})
 }
 
-func (c sealRepairer) Replace(ctx context.Context, entries []entry.Entry) bool {
+func (c sealRepairer) Replace(ctx context.Context, entries []entry.Entry) error {
 	c.repairs.running.Lock()
 	defer c.repairs.running.Unlock()
 	held, err := c.Lookup(ctx)
@@ -231,9 +228,8 @@ func (c sealRepairer) Replace(ctx context.Context, entries []entry.Entry) bool {
 		err = held.Restore(ctx, entries, true)
 	}
 	if err != nil {
-		c.Logger.Warn("could not replace entries that do not match their seal", "error", err)
-		return false
+		return err
 	}
 	c.reportReplaced(entries)
-	return true
+	return nil
 }

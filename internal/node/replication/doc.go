@@ -2,7 +2,7 @@
 //
 //	manager := replication.New(replication.Deps{…})
 //	copy := manager.Copy(log)
-//	go manager.WatchBlocks(ctx)
+//	go manager.WatchDamage(ctx)
 //	go copy.Scrub(ctx)  // for each log, while this node leads it
 //	go copy.Follow(ctx) // for each log that a link replicates
 //
@@ -13,14 +13,12 @@
 //
 // # Repair
 //
-// Missing and corrupt entries are restored in place, on every broker that has a copy (WatchBlocks, RepairBlocks). They are
-// found by polling for new holes, by readers, and by a Scrubber, which re-reads sealed blocks. geo.Classify decides which offsets
-// are missing, and chooseRemedy what happens to those that could not be restored.
+// Missing and corrupt entries are restored in place (WatchDamage, RepairMissing). The storage engine records the damage that any read
+// finds, and a Scrubber finds entries that do not match their seal. geo.Classify decides which offsets are missing, and chooseRemedy what
+// happens to those that could not be restored.
 //
-// A replica is rebuilt from another holder, after the entries that only this region has were saved in the ledger:
-//
-//   - if a power cut has left a hole that cannot be filled in place (autoRepair);
-//   - if an operator requests it, for example after the verification of seals has halted the link.
+// A replica is only rebuilt from another holder if an operator requests it, for example after the verification of seals has halted
+// the link. The entries that only this region has are first saved in the ledger.
 //
 // A copy is never rebuilt while its link or Scrubber is running (see Copy.Pause), from a holder that is missing local
 // entries, or from one that is being rebuilt itself. If the correct copy cannot be determined automatically, the link
@@ -28,36 +26,26 @@
 //
 // # Repair in place
 //
-// A broker asks the other brokers of its cluster first, and then slaves, the master and other regions. A holder must
+// The brokers of a cluster repair each other first. The log's leader then asks slaves, the master and other regions. A holder must
 // have the same preceding entry and the same epochs up to the damage, although either side may have later epochs. It
 // verifies a sealed block before it sends it. If it has a hole in that block itself, it verifies only the checksums of
-// the entries. A lost file may have held the tombstones of older entries, so the deletion records are applied again
-// afterwards.
+// the entries. An entry may be deleted while it is fetched, so the deletion records are applied again afterwards.
 //
 // If entries are still missing, the remedy depends on the cause:
 //
 //   - If a holder has them or has not responded, the status reports the offsets, and the broker retries at least every
 //     30 s.
-//   - If they fit into no neighbouring file and no file number is free, or broker.rebuild_whole_logs is set, the
-//     Scrubber patches sealed blocks, and the next recovery fetches the whole log.
-//   - If they were the oldest, and all other holders have trimmed them, the floor is raised.
 //   - If corrupt bytes destroyed them before they were replicated, at an origin that has replicas but only one copy in
 //     its region, the log is recovered again. That records the loss and begins a new epoch.
 //   - In all other cases they are reported until an operator records the loss.
 //
-// A replica that has no file left continues at its recorded end, and restores the rest in place.
-//
-// Links and geomq verify read only the leader's copy, and may get it from the server's cache. Damage in a cached file
-// is therefore found only by the Scrubber. Damage on a running follower is found by its scrubber, at a start, or when
-// another broker asks for those entries. Until then the follower is shown as in sync.
+// Links read only the leader's copy, and may get it from a cache. Damage in a cached chunk or on a follower is therefore found only
+// when package integrity scrubs that copy, or when another broker asks for those entries. Until then the follower is shown as in sync.
 //
 // The event log.repaired lists five ranges of restored offsets in its text, and up to 1,000 in data.offsets, the last
 // of which spans any further ranges. A slave cannot record events, and writes its repairs to its log output.
 //
 // # Rebuilding a replica
-//
-// After a power cut, the link of a replica with a hole waits up to a minute for the repair. If all regions are missing
-// the same entries, the link continues.
 //
 // A rebuild copies the whole log, because readers must not see another entry at an offset that they know. They see the
 // log grow from its beginning, and its consumers are lost.
@@ -87,6 +75,6 @@
 // # Concurrency and failure
 //
 // One goroutine calls LagLimiter.Watch; everything else is safe for concurrent use. ServeConfirms waits for its
-// goroutines before it returns. A repair that a crash interrupts starts again, because the shutdown marker keeps a copy
-// unclean until it was found to be complete.
+// goroutines before it returns. A repair that a crash interrupts starts again when the remaining damage is
+// found.
 package replication

@@ -357,9 +357,9 @@ func (r *repair) run(ctx context.Context, s lifecycle.Steps) error {
 		return err
 	}
 	return s.Do(ctx, rebuildStep, 0, "its link fetches everything again", func(ctx context.Context, _ func(uint64)) error {
-		// Patches and deletions may belong to a log that no longer exists. They are removed first, because the absence
-		// of the stream implies that they are gone.
-		if err := r.held.Store.Records.Forget(ctx, r.copy.ID); err != nil {
+		// The deletions may belong to a log that no longer exists. They are removed first, because the absence of the log
+		// implies that they are gone. The provisional ones stay, because the source may still have those entries.
+		if err := r.held.Store.Records.Deletions.Drop(ctx, r.copy.ID); err != nil {
 			return err
 		}
 		if err := r.copy.Remove(ctx); err != nil {

@@ -126,14 +126,10 @@ func (c *Copy) Scrub(ctx context.Context) {
 
 // scrubOne runs one Scrubber.
 func (c *Copy) scrubOne(ctx context.Context) {
-	c.runScrubber(ctx, nil, sealRepairer{c})
-}
-
-func (c *Copy) runScrubber(ctx context.Context, overlay *scrub.Overlay, repairer scrub.Repairer) {
 	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64), new(atomic.Bool)}
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
-		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: repairer, Logger: c.Logger,
+		Log: c.ID, Region: c.Region, Held: stored, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: sealRepairer{c}, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Tuning.Dialer(c.ID), Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
 	c.mu.Lock()

@@ -102,7 +102,7 @@
 // Most of the CPU time of catching up is nats-server's, for Raft and three stores. Of geomq's own costs, these have
 // cheaper alternatives that were rejected:
 //
-//   - Summaries and checkpoints of block files bound the time of a purge, and of a start after a crash.
+//   - Summaries of segments and checkpoints bound the time of a purge, and of a start after a crash.
 //   - Replicas could do without Raft if each broker applied the same frames. But JetStream replicates a consumer only
 //     with its stream, so clients' consumers on such a replica would not survive the loss of a broker.
 //   - Brokers report to each other every 150 ms, so a failed broker is detected within a second. With fewer reports, a

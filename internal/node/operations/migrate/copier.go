@@ -42,7 +42,7 @@ func (c *copier) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	missing, err := c.held.Unavailable(ctx)
+	missing, err := c.held.Unexplained(ctx)
 	if err != nil {
 		return err
 	}

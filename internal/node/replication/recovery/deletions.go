@@ -196,7 +196,7 @@ func (origin *Origin) reportContradiction(region geo.Region, err error) {
 // explainHoles fetches the other regions' deletions if the log has holes. Their records may have been lost, and the
 // deleted entries would then count as missing.
 func (rec *recovery) explainHoles(ctx context.Context) error {
-	missing, err := rec.held.Unavailable(ctx)
+	missing, err := rec.held.Unexplained(ctx)
 	if err != nil || len(missing) == 0 {
 		return err
 	}

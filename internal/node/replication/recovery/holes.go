@@ -50,7 +50,7 @@ func (rec *recovery) survey(ctx context.Context, refused string) (machine.Event,
 		return nil, err
 	}
 	s := machine.ScanResult{Own: own, Refused: refused}
-	if s.Missing, err = rec.held.Unavailable(ctx); err != nil {
+	if s.Missing, err = rec.held.Unexplained(ctx); err != nil {
 		return nil, err
 	}
 	if s.Lost, err = rec.lostOffsets(ctx); err != nil {
@@ -124,7 +124,7 @@ func (rec *recovery) writeOff(ctx context.Context, step machine.WriteOff) (machi
 	for region, why := range pending {
 		return rec.survey(ctx, fmt.Sprintf("%s did not report its deletions (%v)", region, why))
 	}
-	missing, err := rec.held.Unavailable(ctx) // the fetched deletions may explain some
+	missing, err := rec.held.Unexplained(ctx) // the fetched deletions may explain some
 	if err != nil {
 		return nil, err
 	}
@@ -163,7 +163,7 @@ func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.
 	}
 	l, began := rec.origin, time.Now()
 	failed := l.manager.Repairer.RepairMissing(ctx, l.ID, step.From)
-	missing, err := rec.held.Unavailable(ctx)
+	missing, err := rec.held.Unexplained(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -12,8 +12,8 @@ import (
 )
 
 // Unexplained returns the offsets within the log's extent that have no local entry for no recorded reason: no epoch
-// skips them, no deletion names them, and no operator accepted their loss. A power cut leaves such a hole if a newer
-// block file reached the disk and an older one did not. It returns nothing for a compacted log.
+// skips them, no deletion names them, and no operator accepted their loss. They include damage. It returns
+// nothing for a compacted log.
 func (s Stored) Unexplained(ctx context.Context) (geo.Ranges, error) {
 	if s.ID().Compacted() {
 		return nil, nil
@@ -65,23 +65,6 @@ func (h holeReasons) Explained(ctx context.Context, _ geo.CommitLog) (geo.Ranges
 
 func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
 	h.log.Store.Broker.Suspect(id, offset)
-}
-
-// Unavailable is like Unexplained but omits patched blocks, which are served correctly.
-func (s Stored) Unavailable(ctx context.Context) (geo.Ranges, error) {
-	missing, err := s.Unexplained(ctx)
-	if err != nil || len(missing) == 0 {
-		return nil, err
-	}
-	blocks, err := s.Store.Records.PatchesOf(s.ID()).Blocks(ctx)
-	if err != nil {
-		return nil, err
-	}
-	var patched geo.Ranges
-	for _, block := range blocks {
-		patched = append(patched, block.Range())
-	}
-	return geo.Minus(missing, geo.Union(patched)), nil
 }
 
 // EraseDeleted removes entries whose deletion was recorded but interrupted by a crash.
@@ -145,12 +128,12 @@ func LostDeletions(at geo.Ranges, reason string) []geo.Deletion {
 	return planned
 }
 
-// Lacking is Unavailable under the released name that mirror.GapReporter requires. For a compacted log it is Damaged.
+// Lacking is Unexplained under the released name that mirror.GapReporter requires. For a compacted log it is Damaged.
 func (s Stored) Lacking(ctx context.Context) (geo.Ranges, error) {
 	if s.ID().Compacted() {
 		return s.Damaged(ctx)
 	}
-	return s.Unavailable(ctx)
+	return s.Unexplained(ctx)
 }
 
 var _ mirror.GapReporter = Stored{}

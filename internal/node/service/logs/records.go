@@ -31,7 +31,6 @@ var (
 const (
 	deletionsJournal = "DELETIONS"
 	ledgerJournal    = "LEDGER"
-	patchesJournal   = "PATCHES"
 	queuesJournal    = "QUEUES"
 	// countInterval is how long ledger counts are cached, since counting reads the whole ledger.
 	countInterval = 10 * time.Second
@@ -44,7 +43,6 @@ type Records struct {
 	Provisional *ProvisionalDeletions
 	Ledger      *ledger.Ledger
 	Counts      counts
-	patches     broker.Journal
 	// closedThrough is a sequence of the ledger's journal up to which no record is open.
 	closedThrough atomic.Uint64
 	// Generations records the queue layouts of the logs.
@@ -66,16 +64,12 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 	if err != nil {
 		return nil, err
 	}
-	patched, err := open(patchesJournal)
-	if err != nil {
-		return nil, err
-	}
 	spread, err := open(queuesJournal)
 	if err != nil {
 		return nil, err
 	}
 	r := &Records{
-		region: region, Deletions: NewDeletionJournal(deleted, replicas > 1), patches: patched, Generations: spread,
+		region: region, Deletions: NewDeletionJournal(deleted, replicas > 1), Generations: spread,
 		Ledger: ledger.New(ledgerStore{lost}),
 	}
 	r.Provisional = NewProvisionalDeletions(r.Deletions)
@@ -128,22 +122,6 @@ func (s ledgerStore) Delete(ctx context.Context, seq uint64) error { return s.jo
 
 func stored(r storage.Record) ledger.Stored {
 	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
-}
-
-// Forget removes the records of a replica that is about to be rebuilt. Its provisional deletions stay, because the source
-// may still have those entries.
-func (r *Records) Forget(ctx context.Context, id geo.CommitLog) error {
-	kept := r.PatchesOf(id)
-	blocks, err := kept.Blocks(ctx)
-	if err != nil {
-		return err
-	}
-	for _, block := range blocks {
-		if err := kept.Drop(ctx, block); err != nil {
-			return err
-		}
-	}
-	return r.Deletions.Drop(ctx, id)
 }
 
 // retire copies entries to the ledger and then removes them from the log's stream. Existing ledger records are not

@@ -24,7 +24,6 @@ type Store struct {
 	Placement  Placement
 	Tails      Tails
 	Records    *Records
-	Overlays   overlays
 
 	controlDamage controlDamage
 	// deleting is held for reading while a replica has removed entries, and has yet to record that.
@@ -41,7 +40,7 @@ type Tails interface {
 	TailOf(geo.CommitLog) *checkpoint.Tail
 }
 
-// Held implements mirror.Holder. The returned log has its patches applied.
+// Held implements mirror.Holder.
 func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
 	held, err := s.Lookup(ctx, id)
 	if err != nil {
@@ -50,7 +49,7 @@ func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, err
 	if id.Compacted() { // a link would take damage for compaction
 		held = held.Checked()
 	}
-	return s.Overlays.serve(id, held), nil
+	return held, nil
 }
 
 // Checked returns a Holder like s whose logs are those of Stored.Checked.
@@ -63,7 +62,7 @@ func (h checkedHolder) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldL
 	if err != nil {
 		return nil, err
 	}
-	return h.store.Overlays.serve(id, held.Checked()), nil
+	return held.Checked(), nil
 }
 
 // Open implements mirror.Replicas.

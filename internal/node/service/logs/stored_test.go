@@ -125,7 +125,7 @@ func TestOnlyHolesWithoutARecordedReasonAreUnexplained(t *testing.T) {
 	wantOffsets(t, "unexplained", must.Get(held.Unexplained(ctx))(t), 5)
 
 	// Before a rebuild, the numbered deletions are forgotten, and the provisional ones stay.
-	must.NoError(t, held.Store.Records.Forget(ctx, orders))
+	must.NoError(t, held.Store.Records.Deletions.Drop(ctx, orders))
 	wantOffsets(t, "unexplained", must.Get(held.Unexplained(ctx))(t), 2, 5)
 }
 

@@ -14,6 +14,11 @@ import (
 // fetchTimeout limits the wait for the next entries of a block. Under a rate limit, the whole block may take longer.
 const fetchTimeout = 2 * time.Minute
 
+// maxDifference limits the size of the entries of a block that are replaced, in bytes, because they are held in memory.
+const maxDifference = 64 << 20
+
+var errTooLarge = errors.New("too much of the block differs to be replaced in place")
+
 // Fetcher fetches entries from other holders.
 type Fetcher interface {
 	// Fetch passes the holder's entries in r to each, in offset order. They are valid only during the call.
@@ -37,20 +42,17 @@ func (l Links) Fetch(ctx context.Context, holder geo.Region, r geo.Range, each f
 	}, each)
 }
 
-// fetch tries the holders in turn until one has a copy of the block that matches the seal. s.digests must be those of
-// the local copy.
-func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) (*Patch, error) {
+// fetch tries the holders in turn until one has a copy of the block that matches the seal, and returns its entries that differ.
+// s.digests must be those of the local copy.
+func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal) ([]entry.Entry, error) {
 	problems := []error{}
 	for _, holder := range s.cfg.Others() {
 		if holder == s.cfg.Region {
 			continue
 		}
-		patch, err := s.fetchFrom(ctx, holder, seal)
+		entries, err := s.fetchFrom(ctx, holder, seal)
 		if err == nil {
-			patch.Block = seal.Block
-			patch.Kind = broken.Kind
-			patch.From = holder
-			return patch, nil
+			return entries, nil
 		}
 		problems = append(problems, fmt.Errorf("%s: %w", holder, err))
 	}
@@ -60,7 +62,7 @@ func (s *Scrubber) fetch(ctx context.Context, seal geo.Seal, broken *mirror.Bloc
 	return nil, errors.Join(problems...)
 }
 
-func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Seal) (*Patch, error) {
+func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Seal) ([]entry.Entry, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stalled := time.AfterFunc(fetchTimeout, cancel)
@@ -79,23 +81,23 @@ func (s *Scrubber) fetchFrom(ctx context.Context, holder geo.Region, seal geo.Se
 	switch {
 	case errors.As(err, &broken) && broken.Kind == mirror.Missing:
 		return nil, fmt.Errorf("it is also missing %d entries of the block", broken.Missing.Len())
-	case errors.As(err, &broken) && len(c.patch.Entries) == 0:
+	case errors.As(err, &broken) && len(c.entries) == 0:
 		return nil, errors.New("it has the same entries as the local copy: the seal itself may be corrupt")
 	case errors.As(err, &broken):
 		return nil, errors.New("its copy does not match the seal either")
 	case err != nil:
 		return nil, err
 	}
-	return c.finish(seal.Block), nil
+	return c.entries, nil
 }
 
 // comparison collects the entries of a holder that differ from the local copy.
 type comparison struct {
-	local  *mirror.BlockDigests
-	remote mirror.BlockDigests
-	hasher entry.Hasher
-	patch  Patch
-	size   int
+	local   *mirror.BlockDigests
+	remote  mirror.BlockDigests
+	hasher  entry.Hasher
+	entries []entry.Entry
+	size    int
 }
 
 func (c *comparison) take(entries []entry.Entry) error {
@@ -107,22 +109,10 @@ func (c *comparison) take(entries []entry.Entry) error {
 			continue
 		}
 		c.size += e.Size()
-		if c.size > maxPatch {
-			return ErrLarge
+		if c.size > maxDifference {
+			return errTooLarge
 		}
-		c.patch.Entries = append(c.patch.Entries, e.Clone())
+		c.entries = append(c.entries, e.Clone())
 	}
 	return nil
-}
-
-// finish adds the offsets that have an entry only in the local copy.
-func (c *comparison) finish(block geo.Block) *Patch {
-	r := block.Range()
-	for o := r.First; o <= r.Last; o++ {
-		_, here := c.local.At(o)
-		if _, there := c.remote.At(o); here && !there {
-			c.patch.Drop = append(c.patch.Drop, o)
-		}
-	}
-	return &c.patch
 }

@@ -5,9 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"math/rand/v2"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -32,6 +30,8 @@ type memory struct {
 	batch     func() int
 	read      []geo.Offset // start offsets of readers
 	down      error        // simulated broker error
+	readOnly  error        // returned by Replace
+	replaced  []geo.Offset
 }
 
 // list returns n entries, one second apart.
@@ -98,6 +98,23 @@ func (m *memory) repair(entries []entry.Entry) {
 			m.entries[entries[i].Offset] = entries[i].Clone()
 		}
 	})
+}
+
+// Repair restores nothing, so the Scrubber has to fetch the block.
+func (m *memory) Repair(context.Context, geo.Range) {}
+
+func (m *memory) Replace(_ context.Context, entries []entry.Entry) error {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.readOnly != nil {
+		return m.readOnly
+	}
+	for _, e := range entries {
+		m.entries[e.Offset] = e
+		delete(m.broken, e.Offset)
+		m.replaced = append(m.replaced, e.Offset)
+	}
+	return nil
 }
 
 func (m *memory) Extent(context.Context) (geo.Extent, error) {
@@ -185,45 +202,6 @@ func (r *memoryReader) Next(ctx context.Context) ([]entry.Entry, error) {
 
 func (r *memoryReader) Close() error { return nil }
 
-// memoryPatches stores patches in their encoded parts, like a real store.
-type memoryPatches struct {
-	mu    sync.Mutex
-	parts map[geo.Block][][]byte
-}
-
-func (p *memoryPatches) Put(_ context.Context, patch Patch) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.parts == nil {
-		p.parts = map[geo.Block][][]byte{}
-	}
-	p.parts[patch.Block] = patch.Parts(10_000)
-	return nil
-}
-
-func (p *memoryPatches) Get(_ context.Context, block geo.Block) (Patch, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	parts, ok := p.parts[block]
-	if !ok {
-		return Patch{}, ErrNoPatch
-	}
-	return ParsePatch(parts)
-}
-
-func (p *memoryPatches) Blocks(context.Context) ([]geo.Block, error) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return slices.Collect(maps.Keys(p.parts)), nil
-}
-
-func (p *memoryPatches) Drop(_ context.Context, block geo.Block) error {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.parts, block)
-	return nil
-}
-
 // others is a Fetcher over in-memory logs, by region.
 type others map[geo.Region]*memory
 
@@ -261,18 +239,16 @@ type fixture struct {
 	entries []entry.Entry
 	log     *memory
 	others  others
-	patches *memoryPatches
-	overlay *Overlay
 	cfg     Config
 	*Scrubber
 }
 
 func newFixture(t *testing.T, n int) *fixture {
 	t.Helper()
-	s := &fixture{t: t, entries: list(n, 50), patches: &memoryPatches{}}
+	s := &fixture{t: t, entries: list(n, 50)}
 	s.log = logOf(s.entries)
 	s.others = others{"us-east": logOf(s.entries), "ap-south": logOf(s.entries)}
-	s.cfg = Config{Log: orders, Region: "eu-west", Held: s.log, Fetcher: s.others, RateLimiter: NewRateLimiter(0),
+	s.cfg = Config{Log: orders, Region: "eu-west", Held: s.log, Repairer: s.log, Fetcher: s.others, RateLimiter: NewRateLimiter(0),
 		Others: func() []geo.Region { return []geo.Region{"us-east", "ap-south"} }, Logger: slog.New(slog.DiscardHandler)}
 	s.restart()
 	return s
@@ -280,13 +256,6 @@ func newFixture(t *testing.T, n int) *fixture {
 
 // restart simulates a restart of the node.
 func (s *fixture) restart() {
-	s.t.Helper()
-	overlay, err := OpenOverlay(s.t.Context(), s.patches)
-	if err != nil {
-		s.t.Fatal(err)
-	}
-	s.overlay = overlay
-	s.cfg.Overlay = overlay
 	s.Scrubber = New(s.cfg)
 }
 
@@ -304,7 +273,7 @@ func (s *fixture) run(d time.Duration) Status {
 // served reads the log like a source, with verification, and compares it with the original entries.
 func (s *fixture) served(from geo.Offset) error {
 	s.t.Helper()
-	reader, err := mirror.Prove(s.t.Context(), mirror.ProveConfig{Log: orders, At: "eu-west", Held: s.overlay.Serve(s.log)}, from)
+	reader, err := mirror.Prove(s.t.Context(), mirror.ProveConfig{Log: orders, At: "eu-west", Held: s.log}, from)
 	if err != nil {
 		return err
 	}

@@ -30,44 +30,37 @@ const (
 type Config struct {
 	Log    geo.CommitLog
 	Region geo.Region // the local region
-	// Held is the local copy of the log, without patches.
-	Held    mirror.SealedLog
-	Overlay *Overlay // this log's overlay; if it is nil, there are no patches, and Repairer is required
+	// Held is the local copy of the log.
+	Held mirror.SealedLog
 	// Others returns the regions to fetch from, best first.
 	Others      func() []geo.Region
 	Fetcher     Fetcher
 	RateLimiter *RateLimiter
-	// Repairer may be nil.
-	Repairer Repairer
+	Repairer    Repairer
 	// Every is the minimum interval between the starts of two rounds. The default is 10 minutes.
 	Every time.Duration
-	// Recent is how much of the log is read first at startup, in origin time before the newest seal. It should be twice
-	// the broker's sync interval, the period that a power cut can corrupt. The default is 4 minutes.
+	// Recent is how much of the log is read first at startup, in origin time before the newest seal. The default is 4 minutes.
 	Recent time.Duration
 	Logger *slog.Logger
 }
 
-// Repairer acts on the files of the local copy. Repair and Replace report whether they changed anything.
+// Repairer changes the local copy.
 type Repairer interface {
-	// Evict removes the files that begin in r from all caches, which would hide corruption on the disk.
-	Evict(r geo.Range)
-	// Repair restores the missing and unreadable entries of the files that overlap r.
-	Repair(ctx context.Context, r geo.Range) bool
+	// Repair restores the missing and unreadable entries in r, and reports those that are left by itself.
+	Repair(ctx context.Context, r geo.Range)
 	// Replace stores entries that match their seal in place of the local ones.
-	Replace(ctx context.Context, entries []entry.Entry) bool
+	Replace(ctx context.Context, entries []entry.Entry) error
 }
 
 // Scrubber repeatedly verifies the sealed blocks of one log.
 type Scrubber struct {
 	cfg    Config
-	reader *mirror.BlockReader // without patches
-	served *mirror.BlockReader // reads with patches applied
+	reader *mirror.BlockReader
 
 	// Only Run's goroutine uses these fields.
-	rounds        rounds
-	digests       *mirror.BlockDigests // digests of the last block read; allocated lazily, since many logs have no sealed block
-	patchesLoaded bool                 // the Overlay's patches have been loaded into failures
-	retried       time.Time
+	rounds  rounds
+	digests *mirror.BlockDigests // digests of the last block read; allocated lazily, since many logs have no sealed block
+	retried time.Time
 
 	failures failures
 	recheck  sys.Signal
@@ -84,13 +77,8 @@ func New(cfg Config) *Scrubber {
 	if cfg.Recent <= 0 {
 		cfg.Recent = defaultRecent
 	}
-	stored := mirror.ProveConfig{Log: cfg.Log, At: cfg.Region, Held: cfg.Held}
-	served := stored
-	if cfg.Overlay != nil {
-		served.Held = cfg.Overlay.Serve(cfg.Held)
-	}
 	return &Scrubber{
-		cfg: cfg, reader: mirror.NewBlockReader(stored), served: mirror.NewBlockReader(served),
+		cfg: cfg, reader: mirror.NewBlockReader(mirror.ProveConfig{Log: cfg.Log, At: cfg.Region, Held: cfg.Held}),
 		rounds: rounds{every: cfg.Every}, recheck: sys.NewSignal(),
 	}
 }
@@ -130,14 +118,11 @@ func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 	}
 	defer s.cfg.RateLimiter.release()
 	defer s.reader.Close() // hold no reader while waiting for the rate limiter
-	defer s.served.Close()
 	extent, err := s.cfg.Held.Extent(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("query the last offset of %s: %w", s.cfg.Log, err)
 	}
-	if err := s.loadPatches(ctx, extent.First); err != nil {
-		return 0, err
-	}
+	s.failures.trim(extent.First)
 	sealed, err := s.cfg.Held.Unsealed(ctx)
 	if err != nil {
 		return 0, fmt.Errorf("find the last seal of %s: %w", s.cfg.Log, err)
@@ -157,9 +142,6 @@ func (s *Scrubber) step(ctx context.Context) (wait time.Duration, err error) {
 
 // scrubRange reads the blocks [first, end). An unreadable block is retried in the next steps, up to maxAttempts.
 func (s *Scrubber) scrubRange(ctx context.Context, first, end geo.Block) error {
-	if s.cfg.Repairer != nil {
-		s.cfg.Repairer.Evict(geo.Range{First: first.Range().First, Last: (end - 1).Range().Last})
-	}
 	seals, err := s.seals(ctx, first, end)
 	for _, seal := range seals {
 		if err := s.block(ctx, seal); err != nil {
@@ -200,18 +182,14 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	var broken *mirror.BlockError
 	switch {
 	case errors.As(err, &broken):
-		err = s.broken(ctx, seal, broken)
-	case err == nil && whole:
-		s.count(func(status *Status) { status.Scrubbed = markScrubbed(status.Scrubbed, seal.Block, time.Now()) })
-		if s.failures.has(seal.Block) && !s.failures.patched(seal.Block) { // a patch has been counted
-			s.count(func(status *Status) { status.Repaired++ })
-		}
-		err = s.markIntact(ctx, seal.Block)
-	case err == nil: // it cannot be verified any more, as after the loss of its missing entries was recorded
-		err = s.markIntact(ctx, seal.Block)
-	}
-	if err != nil {
+		s.repair(ctx, seal, broken)
+	case err != nil:
 		return err
+	case whole:
+		s.count(func(status *Status) { status.Scrubbed = markScrubbed(status.Scrubbed, seal.Block, time.Now()) })
+		s.markRepaired(seal.Block)
+	default: // it cannot be verified any more, as after the loss of its missing entries was recorded
+		s.failures.forget(seal.Block)
 	}
 	if whole {
 		s.count(func(status *Status) { status.Blocks++ })
@@ -219,96 +197,55 @@ func (s *Scrubber) block(ctx context.Context, seal geo.Seal) error {
 	return s.cfg.RateLimiter.spend(ctx, max(bytes, minCharge))
 }
 
-// markIntact clears a block's failure and patch.
-func (s *Scrubber) markIntact(ctx context.Context, block geo.Block) error {
+// markRepaired clears a block's failure, if it has one.
+func (s *Scrubber) markRepaired(block geo.Block) {
 	if !s.failures.has(block) {
-		return nil
-	}
-	if s.cfg.Overlay != nil {
-		if err := s.cfg.Overlay.drop(ctx, block); err != nil {
-			return err
-		}
+		return
 	}
 	s.failures.forget(block)
+	s.count(func(status *Status) { status.Repaired++ })
 	s.cfg.Logger.Info("a corrupt block is intact again", "log", s.cfg.Log.Stream(), "block", block)
-	return nil
 }
 
-// broken repairs a corrupt block, or else ensures that it is served from a patch.
-func (s *Scrubber) broken(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) error {
+// repair records that a block is corrupt, and tries to repair it. If that fails, retry tries again.
+func (s *Scrubber) repair(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) {
 	if s.failures.fail(broken, time.Now()) {
 		s.count(func(status *Status) { status.Failures++ })
 		s.cfg.Logger.Error("a block does not match the origin's seal", "log", s.cfg.Log.Stream(), "block", seal.Block, "error", broken)
 	}
-	if s.cfg.Repairer != nil && s.cfg.Repairer.Repair(ctx, seal.Block.Range()) && s.intact(ctx, seal) {
-		s.count(func(status *Status) { status.Repaired++ })
-		return s.markIntact(ctx, seal.Block)
+	s.cfg.Repairer.Repair(ctx, seal.Block.Range())
+	var problem error
+	if !s.intact(ctx, seal) { // another repair may have been faster, so the block is read again in any case
+		problem = s.replace(ctx, seal)
 	}
-	if s.cfg.Overlay == nil {
-		return s.replace(ctx, seal, broken)
+	switch {
+	case problem == nil:
+		s.markRepaired(seal.Block)
+	case ctx.Err() == nil:
+		s.failures.explain(seal.Block, problem.Error())
 	}
-	var served mirror.BlockDigests
-	switch _, _, err := s.served.Check(ctx, seal, &served); {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case err == nil && s.failures.patched(seal.Block):
-		return s.applyPatch(ctx, seal)
-	case err == nil: // readable again
-		return s.markIntact(ctx, seal.Block)
-	}
-	patch, problem := s.fetch(ctx, seal, broken)
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if problem != nil {
-		s.failures.explain(seal.Block, "", problem.Error())
-		return nil // retried after retryInterval
-	}
-	patch.Found = s.failures.since(seal.Block)
-	if err := s.cfg.Overlay.put(ctx, *patch); err != nil {
-		s.failures.explain(seal.Block, "", err.Error())
-		return err
-	}
-	s.failures.explain(seal.Block, patch.From, "")
-	s.count(func(status *Status) { status.Repaired++ })
-	s.cfg.Logger.Warn("a corrupt block is served with another holder's entries", "log", s.cfg.Log.Stream(), "block", seal.Block, "from", patch.From)
-	return s.applyPatch(ctx, seal)
 }
 
-// replace stores another holder's entries in place of those that differ, if its block matches the seal. Otherwise retry does.
-func (s *Scrubber) replace(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) error {
-	if s.intact(ctx, seal) { // another repair was faster
-		return s.markIntact(ctx, seal.Block)
+// replace stores another holder's entries in place of those that differ. It returns nil if the block then matches its seal.
+func (s *Scrubber) replace(ctx context.Context, seal geo.Seal) error {
+	entries, err := s.fetch(ctx, seal)
+	if err != nil {
+		return err
 	}
-	patch, problem := s.fetch(ctx, seal, broken)
-	switch {
-	case ctx.Err() != nil:
-		return ctx.Err()
-	case problem != nil:
-		s.failures.explain(seal.Block, "", problem.Error())
-	case len(patch.Entries) > 0 && s.cfg.Repairer.Replace(ctx, patch.Entries) && s.intact(ctx, seal):
-		s.count(func(status *Status) { status.Repaired++ })
-		return s.markIntact(ctx, seal.Block)
+	if len(entries) > 0 {
+		if err := s.cfg.Repairer.Replace(ctx, entries); err != nil {
+			return err
+		}
+	}
+	if !s.intact(ctx, seal) {
+		return errors.New("it still differs from an intact copy, and may have entries that the origin does not have")
 	}
 	return nil
-}
-
-// applyPatch writes a block's patch into the local copy, and drops it if the block is then intact.
-func (s *Scrubber) applyPatch(ctx context.Context, seal geo.Seal) error {
-	if s.cfg.Repairer == nil {
-		return nil
-	}
-	patch, err := s.cfg.Overlay.patch(ctx, seal.Block)
-	if patch == nil || !s.cfg.Repairer.Replace(ctx, patch.Entries) || !s.intact(ctx, seal) {
-		return err
-	}
-	return s.markIntact(ctx, seal.Block)
 }
 
 // intact reads a block again, and reports whether it matches its seal.
 func (s *Scrubber) intact(ctx context.Context, seal geo.Seal) bool {
 	s.reader.Close() // it may have read ahead
-	s.served.Close()
 	_, _, err := s.reader.Check(ctx, seal, s.digests)
 	return err == nil
 }
@@ -330,39 +267,5 @@ func (s *Scrubber) retry(ctx context.Context) error {
 			}
 		}
 	}
-	return nil
-}
-
-// loadPatches loads failures from the Overlay on its first call, and forgets blocks that retention has partly removed.
-func (s *Scrubber) loadPatches(ctx context.Context, first geo.Offset) error {
-	if s.cfg.Overlay == nil {
-		s.failures.trim(first)
-		return nil
-	}
-	for _, block := range s.cfg.Overlay.Blocks() {
-		if block.Range().First < first {
-			if err := s.cfg.Overlay.drop(ctx, block); err != nil {
-				return err
-			}
-			continue
-		}
-		if s.patchesLoaded {
-			continue
-		}
-		patch, err := s.cfg.Overlay.patch(ctx, block)
-		switch {
-		case errors.Is(err, ErrPatch):
-			s.cfg.Logger.Warn("a patch is corrupt and will be rebuilt", "log", s.cfg.Log.Stream(), "block", block, "error", err)
-			if err := s.cfg.Overlay.drop(ctx, block); err != nil {
-				return err
-			}
-		case err != nil:
-			return err
-		case patch != nil:
-			s.failures.recall(s.cfg.Log, s.cfg.Region, patch)
-		}
-	}
-	s.patchesLoaded = true
-	s.failures.trim(first)
 	return nil
 }

@@ -2,7 +2,7 @@ package scrub
 
 import (
 	"context"
-	"fmt"
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -34,44 +34,38 @@ func TestIntactLogIsScrubbedInRounds(t *testing.T) {
 	})
 }
 
-func TestCorruptBlockIsPatchedAndReportedUntilRepaired(t *testing.T) {
+func TestCorruptBlockIsReportedUntilRepaired(t *testing.T) {
 	inTime(t, 5000, func(s *fixture) {
 		s.log.flip(1500)
-		if err := s.served(1); err == nil {
-			t.Fatal("a corrupt block was served")
-		}
-		status := s.run(time.Minute)
-		if status.Failures != 1 || status.Repaired != 1 || len(status.Broken) != 1 {
+		s.log.readOnly = errors.New("the disk is full")
+		status := s.run(time.Second)
+		if status.Failures != 1 || status.Repaired != 0 || len(status.Broken) != 1 {
 			t.Fatalf("%+v", status)
 		}
 		f := status.Broken[0]
-		if f.Block != 1 || f.Kind != mirror.Damaged || f.From != "us-east" || f.Since.IsZero() || fmt.Sprint(status.Offsets()) != "[1025…2048]" {
+		if f.Block != 1 || f.Kind != mirror.Damaged || f.Since.IsZero() {
 			t.Errorf("%+v", f)
 		}
-		if text := f.String(); !strings.Contains(text, "entries of us-east are served") || !strings.Contains(text, "`geomq log repair ORDERS@us-east --region eu-west`") {
+		if text := f.String(); !strings.Contains(text, "the disk is full") || !strings.Contains(text, "`geomq log repair ORDERS@us-east --region eu-west`") {
 			t.Error(text)
 		}
-		if patch, _ := s.patches.Get(t.Context(), 1); len(patch.Entries) != 1 || patch.Entries[0].Offset != 1500 {
-			t.Errorf("the patch holds %d entries", len(patch.Entries))
+		if err := s.served(1); err == nil {
+			t.Fatal("a corrupt block was served")
 		}
-		for _, from := range []geo.Offset{1, 1025, 1499, 1500, 1501, 4000} {
-			if err := s.served(from); err != nil {
-				t.Errorf("from %d: %v", from, err)
-			}
-		}
-		since := f.Since
-		s.restart() // earlier failures are reported immediately
-		if status = s.run(time.Millisecond); len(status.Broken) != 1 || !status.Broken[0].Since.Equal(since) || status.Broken[0].From != "us-east" {
-			t.Errorf("after a restart: %+v", status)
-		}
-		s.log.repair(s.entries)
-		if status = s.run(2 * time.Minute); len(status.Broken) > 0 || len(s.overlay.Blocks()) > 0 || len(s.patches.parts) > 0 {
+		s.log.readOnly = nil
+		if status = s.run(2 * time.Minute); status.Failures != 1 || status.Repaired != 1 || len(status.Broken) > 0 {
 			t.Errorf("after the repair: %+v", status)
+		}
+		if !slices.Equal(s.log.replaced, []geo.Offset{1500}) {
+			t.Errorf("offsets %v were replaced", s.log.replaced)
+		}
+		if err := s.served(1); err != nil {
+			t.Error(err)
 		}
 	})
 }
 
-func TestMissingEntriesAreServedFromPatches(t *testing.T) {
+func TestMissingEntriesAreReplaced(t *testing.T) {
 	for name, corrupt := range map[string]func(*memory){
 		"one entry":             func(m *memory) { m.lose(geo.Range{First: 2000, Last: 2000}) },
 		"a block's beginning":   func(m *memory) { m.lose(geo.Range{First: 1025, Last: 1300}) },
@@ -107,26 +101,11 @@ func TestMissingEntriesAreServedFromPatches(t *testing.T) {
 	}
 }
 
-func TestGrowingCorruptionIsPatchedAgain(t *testing.T) {
-	inTime(t, 3000, func(s *fixture) {
-		s.log.flip(1500)
-		s.run(time.Minute)
-		s.log.flip(1600)
-		if err := s.served(1); err == nil {
-			t.Fatal("a corrupt entry was served")
-		}
-		s.run(2 * time.Minute)
-		if err := s.served(1); err != nil {
-			t.Error(err)
-		}
-	})
-}
-
 func TestCorruptHolderIsSkipped(t *testing.T) {
 	inTime(t, 3000, func(s *fixture) {
 		s.log.flip(1500)
 		s.others["us-east"].flip(1100)
-		if status := s.run(time.Minute); len(status.Broken) != 1 || status.Broken[0].From != "ap-south" {
+		if status := s.run(time.Minute); len(status.Broken) > 0 || !slices.Equal(s.log.replaced, []geo.Offset{1500}) {
 			t.Fatalf("%+v", status)
 		}
 		if err := s.served(1); err != nil {
@@ -142,7 +121,7 @@ func TestFailedFetchIsReportedAndRetried(t *testing.T) {
 		cut := s.others["ap-south"]
 		delete(s.others, "ap-south")
 		status := s.run(30 * time.Second)
-		if len(status.Broken) != 1 || status.Broken[0].From != "" || status.Repaired != 0 || !strings.Contains(status.Broken[0].String(), "ap-south: the connection was cut") {
+		if len(status.Broken) != 1 || status.Repaired != 0 || !strings.Contains(status.Broken[0].String(), "ap-south: the connection was cut") {
 			t.Fatalf("%+v", status)
 		}
 		if err := s.served(1); err == nil {
@@ -170,13 +149,13 @@ func TestRecheckClearsRepairedBlockBeforeTheNextRetry(t *testing.T) {
 	})
 }
 
-func TestWrongSealCausesNoPatch(t *testing.T) {
+func TestWrongSealReplacesNothing(t *testing.T) {
 	inTime(t, 3000, func(s *fixture) {
 		seal := s.log.seals[1]
 		seal.Digest[0] ^= 1
 		s.log.seals[1] = seal
 		status := s.run(time.Minute)
-		if len(status.Broken) != 1 || len(s.overlay.Blocks()) > 0 || !strings.Contains(status.Broken[0].Problem, "the seal itself may be corrupt") {
+		if len(status.Broken) != 1 || len(s.log.replaced) > 0 || !strings.Contains(status.Broken[0].Problem, "the seal itself may be corrupt") {
 			t.Errorf("%+v", status)
 		}
 	})
@@ -187,7 +166,7 @@ func TestUnreadableSealDoesNotHideOthers(t *testing.T) {
 		s.log.lostSeals[4] = true
 		s.log.flip(2500, 7000)
 		status := s.run(5 * time.Minute)
-		if len(status.Broken) != 2 || status.Repaired != 2 {
+		if status.Failures != 2 || status.Repaired != 2 {
 			t.Errorf("%+v", status)
 		}
 	})
@@ -210,14 +189,14 @@ func TestDeletedEntryIsNotMissing(t *testing.T) {
 		if status := s.run(time.Minute); status.Repaired != 1 {
 			t.Fatalf("%+v", status)
 		}
-		if patch, _ := s.patches.Get(t.Context(), 1); len(patch.Entries) != 1 || patch.Entries[0].Offset != 1600 {
-			t.Errorf("the patch restores deleted entries: %d entries", len(patch.Entries))
+		if !slices.Equal(s.log.replaced, []geo.Offset{1600}) {
+			t.Errorf("offsets %v were replaced", s.log.replaced)
 		}
 	})
 }
 
 // The replica has an entry where the origin sealed a hole.
-func TestSurplusEntryIsDropped(t *testing.T) {
+func TestSurplusEntryIsReported(t *testing.T) {
 	inTime(t, 3000, func(s *fixture) {
 		var h entry.Hasher
 		digests := make([]entry.Digest, geo.BlockSize)
@@ -231,11 +210,9 @@ func TestSurplusEntryIsDropped(t *testing.T) {
 		for _, other := range s.others {
 			other.lose(geo.Range{First: 1300, Last: 1300})
 		}
-		if status := s.run(time.Minute); status.Repaired != 1 {
-			t.Fatalf("%+v", status)
-		}
-		if err := s.served(1); err == nil || !strings.Contains(err.Error(), "got offset 1301, want 1300") {
-			t.Error(err)
+		status := s.run(time.Minute)
+		if len(status.Broken) != 1 || !strings.Contains(status.Broken[0].Problem, "entries that the origin does not have") {
+			t.Errorf("%+v", status)
 		}
 	})
 }
@@ -261,11 +238,12 @@ func TestNewestBlocksAreScrubbedFirst(t *testing.T) {
 func TestRetentionClearsFailures(t *testing.T) {
 	inTime(t, 5000, func(s *fixture) {
 		s.log.flip(100, 3000)
+		clear(s.others)
 		s.run(time.Minute)
 		s.log.change(func() { s.log.first = 1500 })
 		s.log.lose(geo.Range{First: 1, Last: 1499})
-		if status := s.run(2 * time.Minute); len(status.Broken) != 1 || status.Broken[0].Block != 2 || fmt.Sprint(s.overlay.Blocks()) != "[2]" {
-			t.Errorf("%+v, patches of %v", status.Broken, s.overlay.Blocks())
+		if status := s.run(2 * time.Minute); len(status.Broken) != 1 || status.Broken[0].Block != 2 {
+			t.Errorf("%+v", status.Broken)
 		}
 	})
 }
@@ -299,8 +277,7 @@ func TestScrubbersShareRateLimit(t *testing.T) {
 		var running sync.WaitGroup
 		var scrubbers []*Scrubber
 		for range 3 {
-			overlay, _ := OpenOverlay(ctx, &memoryPatches{})
-			s := New(Config{Log: orders, Region: "eu-west", Held: logOf(entries), Overlay: overlay, RateLimiter: pace, Logger: newFixture(t, 0).cfg.Logger})
+			s := New(Config{Log: orders, Region: "eu-west", Held: logOf(entries), RateLimiter: pace, Logger: newFixture(t, 0).cfg.Logger})
 			scrubbers = append(scrubbers, s)
 			running.Go(func() { s.Run(ctx) })
 		}

@@ -13,26 +13,18 @@ import (
 
 // Status is the progress of a Scrubber. The counters start at New.
 type Status struct {
-	// Blocks counts the verified blocks, Failures those that did not match their seal, and Repaired those that were
-	// patched.
+	// Blocks counts the verified blocks, Failures those that did not match their seal, and Repaired those that match it
+	// again.
 	Blocks, Failures, Repaired uint64
 	// Round is when the last full round ended, and Took its duration. Both are zero before the first.
 	Round time.Time
 	Took  time.Duration
 	// Scrubbed lists the blocks that were found intact, in ascending order.
 	Scrubbed []Span
-	// Broken lists the blocks that are currently corrupt, patched or not, in ascending order.
+	// Broken lists the blocks that are currently corrupt, in ascending order.
 	Broken []Failure
 	// Problem is the error that currently prevents scrubbing, if any.
 	Problem string
-}
-
-// Offsets returns the offsets of the corrupt blocks.
-func (s *Status) Offsets() (broken geo.Ranges) {
-	for _, f := range s.Broken {
-		broken = append(broken, f.Block.Range())
-	}
-	return geo.Union(broken)
 }
 
 // Failure describes a block whose local copy does not match its seal.
@@ -44,27 +36,22 @@ type Failure struct {
 	// Missing lists the missing offsets if Kind is mirror.Missing.
 	Missing geo.Ranges
 	Since   time.Time
-	// From is the holder whose entries are served in place of the corrupt ones. If it is empty, Problem gives the
-	// reason.
-	From    geo.Region
+	// Problem is why the last repair failed, or empty during the first one.
 	Problem string
 }
 
 // String describes the failure and how to repair it.
 func (f Failure) String() string {
-	served := fmt.Sprintf("the entries of %s are served in its place", f.From)
-	if f.From == "" {
-		served = "it is not served to other regions, and could not be fetched"
-		if f.Problem != "" {
-			served += " (" + f.Problem + ")"
-		}
+	state := "it is not served to other regions"
+	if f.Problem != "" {
+		state += ", and could not be repaired (" + f.Problem + ")"
 	}
 	advice := fmt.Sprintf("to repair it, run `geomq log repair %s --region %s`", f.Log, f.Region)
 	if f.Region == f.Log.Origin {
 		advice = "to repair an origin's copy, see docs/on-call.md, corrupt or missing messages"
 	}
 	return fmt.Sprintf("block %d (offsets %s) of %s is %s in %s since %s: %s; %s",
-		f.Block, f.Block.Range(), f.Log, f.Kind, f.Region, f.Since.UTC().Format(time.RFC3339), served, advice)
+		f.Block, f.Block.Range(), f.Log, f.Kind, f.Region, f.Since.UTC().Format(time.RFC3339), state, advice)
 }
 
 // Status returns the Scrubber's progress.
@@ -125,19 +112,12 @@ func (fs *failures) fail(broken *mirror.BlockError, now time.Time) (first bool) 
 	return !known
 }
 
-// recall records a block that was patched in an earlier run.
-func (fs *failures) recall(log geo.CommitLog, region geo.Region, p *Patch) {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	fs.set(Failure{Log: log, Region: region, Block: p.Block, Kind: p.Kind, Since: p.Found, From: p.From})
-}
-
-// explain records the holder from which the block is served, or why it is not served.
-func (fs *failures) explain(block geo.Block, from geo.Region, problem string) {
+// explain records why a block could not be repaired.
+func (fs *failures) explain(block geo.Block, problem string) {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	f := fs.failures[block]
-	f.From, f.Problem = from, problem
+	f.Problem = problem
 	fs.set(f)
 }
 
@@ -154,18 +134,6 @@ func (fs *failures) has(block geo.Block) bool {
 	defer fs.mu.Unlock()
 	_, ok := fs.failures[block]
 	return ok
-}
-
-func (fs *failures) patched(block geo.Block) bool {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	return fs.failures[block].From != ""
-}
-
-func (fs *failures) since(block geo.Block) time.Time {
-	fs.mu.Lock()
-	defer fs.mu.Unlock()
-	return fs.failures[block].Since
 }
 
 func (fs *failures) forget(block geo.Block) {
