@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -54,7 +54,7 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 			entries[i].Kept = now.Add(-ages[i]).UnixNano()
 		}
 	}
-	appendAll(t, l, storage.AppenderConfig{}, entries)
+	appendAll(t, l, logstore.AppenderConfig{}, entries)
 	target := geo.CommitLog{Log: "NEXT-" + l.id.Log, Queue: geo.SoleQueue, Origin: geo.Region(l.broker.cfg.Cluster)}
 	if _, err := l.broker.OpenOrigin(deadline(t), streams.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.broker.cfg.Brokers}); err != nil {
 		t.Fatal(err)

@@ -7,18 +7,18 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
 
+	"geomq/broker/log/logstore"
 	"geomq/internal/testkit/must"
 )
 
 func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 0})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: 0})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -30,7 +30,7 @@ func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 		"swapped":  swapped,
 		"repeated": append(makeEntries(1, 2), makeEntries(2, 3)...),
 	} {
-		if err := a.Append(deadline(t), entries); !errors.Is(err, storage.ErrSequence) {
+		if err := a.Append(deadline(t), entries); !errors.Is(err, logstore.ErrSequence) {
 			t.Errorf("%s: got %v", name, err)
 		}
 	}
@@ -47,8 +47,8 @@ func TestAppendRejectsNonConsecutiveOffsets(t *testing.T) {
 
 func TestSecondWriterIsFenced(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
-	late, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 40})
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 100))
+	late, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: 40})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -59,7 +59,7 @@ func TestSecondWriterIsFenced(t *testing.T) {
 		t.Fatalf("got %v", err)
 	}
 	<-late.Done()
-	if err := late.Append(deadline(t), makeEntries(1501, 1501)); !errors.Is(err, jsapi.ErrFenced) && !errors.Is(err, storage.ErrSequence) {
+	if err := late.Append(deadline(t), makeEntries(1501, 1501)); !errors.Is(err, jsapi.ErrFenced) && !errors.Is(err, logstore.ErrSequence) {
 		t.Fatalf("a fenced appender continued: %v", err)
 	}
 	last := extentOf(t, l).Last
@@ -96,7 +96,7 @@ func TestLostConnectionsCauseNoGapsOrDuplicates(t *testing.T) {
 func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int, random *rand.Rand) geo.Offset {
 	t.Helper()
 	var reported atomic.Uint64
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{
 		Last: entries[0].Offset - 1, OnApplied: func(o geo.Offset) { reported.Store(uint64(o)) },
 	})
 	if err != nil {
@@ -124,7 +124,7 @@ func appendUntilCut(t *testing.T, l *CommitLog, entries []entry.Entry, limit int
 func TestAppenderReportsAppliedOffsets(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	applied := make(chan geo.Offset, 10)
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{OnApplied: func(o geo.Offset) { applied <- o }})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{OnApplied: func(o geo.Offset) { applied <- o }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -148,9 +148,9 @@ func TestAppenderReportsAppliedOffsets(t *testing.T) {
 
 func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 100))
 	for _, last := range []geo.Offset{40, 101} {
-		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last})
+		a, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: last})
 		if err == nil {
 			err = a.Append(deadline(t), makeEntries(last+1, last+1))
 			a.Close()
@@ -163,9 +163,9 @@ func TestAppenderRejectsWrongLastOffset(t *testing.T) {
 }
 
 // twoAppenders returns an Appender that has written ten entries, and its successor.
-func twoAppenders(t *testing.T, l *CommitLog) (first, second Appender) {
+func twoAppenders(t *testing.T, l *CommitLog) (first, second *logstore.Appender) {
 	t.Helper()
-	open := func(cfg storage.AppenderConfig) Appender {
+	open := func(cfg logstore.AppenderConfig) *logstore.Appender {
 		a, err := l.Appender(deadline(t), cfg)
 		if err != nil {
 			t.Fatal(err)
@@ -173,11 +173,11 @@ func twoAppenders(t *testing.T, l *CommitLog) (first, second Appender) {
 		t.Cleanup(func() { a.Close() })
 		return a
 	}
-	first = open(storage.AppenderConfig{})
+	first = open(logstore.AppenderConfig{})
 	if err := errors.Join(first.Append(deadline(t), makeEntries(1, 10)), first.Settle(deadline(t))); err != nil {
 		t.Fatal(err)
 	}
-	return first, open(storage.AppenderConfig{Last: 10})
+	return first, open(logstore.AppenderConfig{Last: 10})
 }
 
 // A superseded Appender's entries arrive late, at offsets that its successor has written.

@@ -8,9 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/pause"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -31,7 +32,7 @@ func benchEntries(n int) []entry.Entry {
 func BenchmarkAppend(b *testing.B) {
 	l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
 	entries := benchEntries(b.N)
-	a, err := l.Appender(deadline(b), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(b), logstore.AppenderConfig{})
 	if err != nil {
 		b.Fatal(err)
 	}
@@ -55,7 +56,7 @@ func BenchmarkRead(b *testing.B) {
 	for _, role := range []streams.Role{streams.Origin, streams.Replica} {
 		b.Run(string(role), func(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
-			appendAll(b, l, storage.AppenderConfig{}, benchEntries(b.N))
+			appendAll(b, l, logstore.AppenderConfig{}, benchEntries(b.N))
 			read := *l
 			read.role = role // an origin's entries need no decoding
 			r, err := read.Read(deadline(b), 1, 16<<20)
@@ -112,7 +113,7 @@ func BenchmarkPublish(b *testing.B) {
 	b.Run("pause guard", func(b *testing.B) {
 		cfg := testConfig(b, "us-east")
 		guard := pause.NewGuard(pause.Config{}) // whether it runs makes no difference to a publish
-		cfg.Confirmer = func(id geo.CommitLog) storage.Confirmer { return guard.Protect(id, nil) }
+		cfg.Confirmer = func(id geo.CommitLog) publish.Confirmer { return guard.Protect(id, nil) }
 		benchmarkPublish(b, cfg, publishers["never shut"])
 	})
 }

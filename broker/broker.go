@@ -18,11 +18,10 @@ import (
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/virtual"
-	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
+	"geomq/broker/log/logreader"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/snapshot"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/backpressure"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
@@ -46,7 +45,6 @@ type Broker struct {
 	infos              access.Infos
 	// configs serializes this broker's changes to a log's definition, and the removals of a stream.
 	configs jsapi.Locks
-	blocks  *blocks.Manager
 	store   *logstore.Store
 	roster  *cluster.Roster // nil without a cluster
 	memory  *backpressure.Controller
@@ -93,7 +91,6 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		b.localSecret = []byte(rand.Text())
 	}
 	b.joined.Store(datadir.HasStreams(cfg.Data))
-	b.blocks = blocks.New(blocks.Config{Data: cfg.Data, Log: cfg.Log, Server: b.server})
 	if cfg.clustered() {
 		if b.roster, err = cluster.OpenRoster(cfg.Name, cfg.Data, cfg.Brokers, cfg.Log); err != nil {
 			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
@@ -196,7 +193,7 @@ func (b *Broker) start(ctx context.Context) error {
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
 		b.reports.Exchange(b.api, b.cfg.Stalled)
-		reads := storage.ReadServer{Parts: b.store, Sender: b.Sender, Suspect: b.Suspect}
+		reads := logreader.Server{Store: b.store, Sender: b.Sender}
 		if err := reads.Serve(b.api.Conn, b.cfg.Name); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
@@ -251,9 +248,6 @@ func (b *Broker) Infos() *access.Infos { return &b.infos }
 
 // Virtual returns the server that presents each log as one stream.
 func (b *Broker) Virtual() *virtual.Server { return b.virtual }
-
-// Blocks returns this broker's block files.
-func (b *Broker) Blocks() *blocks.Manager { return b.blocks }
 
 // Await retries attempt on temporary errors, as occur while brokers start together. In a cluster it retries until ctx
 // is cancelled, and logs what it is waiting for.
@@ -360,7 +354,7 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 // Archives returns the backup and restore interface for this broker's streams.
 func (b *Broker) Archives() *snapshot.Archives {
 	return &snapshot.Archives{
-		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret,
+		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect,
 		Cursors: b.consumers.Export, Store: b.store,
 	}
 }

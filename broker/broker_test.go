@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/embedded"
 	"geomq/geo"
@@ -124,7 +124,7 @@ func printable(e entry.Entry) string {
 	return fmt.Sprintf("%d at %d %q header %.300q body %.100q (%d bytes)", e.Offset, e.Time, e.Subject, e.Header, e.Body, len(e.Body))
 }
 
-func appendAll(t testing.TB, l *CommitLog, cfg storage.AppenderConfig, entries []entry.Entry) {
+func appendAll(t testing.TB, l *CommitLog, cfg logstore.AppenderConfig, entries []entry.Entry) {
 	t.Helper()
 	a, err := l.Appender(deadline(t), cfg)
 	if err != nil {

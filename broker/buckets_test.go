@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -123,7 +123,7 @@ func TestBucketMirrorsReplica(t *testing.T) {
 		return b.OpenReplica(ctx, streams.ReplicaConfig{ID: conf, History: 2, First: 3})
 	})
 	entries := readTo(t, origin, 3, 5)
-	appendAll(t, replica, storage.AppenderConfig{Last: 2}, slices.Collect(func(yield func(entry.Entry) bool) {
+	appendAll(t, replica, logstore.AppenderConfig{Last: 2}, slices.Collect(func(yield func(entry.Entry) bool) {
 		for _, e := range entries {
 			yield(e)
 		}
@@ -240,7 +240,7 @@ func bucketAfterGap(t *testing.T, brokers []*Broker) {
 	})
 	l = atLeader(t, brokers, l)
 	skip(t, l, first-1, gapEnd)
-	appendAll(t, l, storage.AppenderConfig{Last: gapEnd}, []entry.Entry{{Offset: gapEnd + 1, Time: 1, Subject: []byte("$KV.conf.key")}})
+	appendAll(t, l, logstore.AppenderConfig{Last: gapEnd}, []entry.Entry{{Offset: gapEnd + 1, Time: 1, Subject: []byte("$KV.conf.key")}})
 	await(t, func() bool {
 		current := true
 		for _, b := range brokers {

@@ -12,11 +12,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // region returns a broker with an origin and a replica, both with entries.
@@ -33,7 +34,7 @@ func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 10))
 	js, err := connect(t, b).JetStream(nats.MaxWait(testkit.RequestTimeout))
 	if err != nil {
 		t.Fatal(err)
@@ -75,7 +76,7 @@ func TestClientsMayNotChangeLogs(t *testing.T) {
 		checkAdminRequestsRefused(t, c, prefix)
 	}
 	for _, subject := range []string{
-		streams.IngestPrefix(replica.id, secret) + "x", storage.SealSubject(access.Token(secret, storage.SealStream(replica.id)), 1), "geomq.inbox.x",
+		"geomq.read.x", "geomq.store.x", "geomq.inbox.x",
 		"$SYS.REQ.ACCOUNT.PING.SUBSZ", "$SYS.REQ.SERVER.PING.JSZ", "$JS.SNAPSHOT.ACK.S.x",
 	} {
 		if err := c.Publish(subject, nil); err != nil {
@@ -155,7 +156,7 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 	for range js.Streams() {
 		lists++
 	}
-	if names != 3 || lists != 3 { // with the stream of cursors; a seal stream is created with the first seal
+	if names != 3 || lists != 3 { // with the stream for deliveries
 		t.Errorf("%d names and %d infos of streams, want 3", names, lists)
 	}
 	if _, err := js.StreamInfo("NONE"); !errors.Is(err, nats.ErrStreamNotFound) {
@@ -170,7 +171,7 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 func TestClientsNeverLearnTokens(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	c, _ := plainClient(t, b)
-	secrets := []string{access.Token(secret, foreign.Stream()), access.Token(secret, storage.SealStream(foreign)), access.Token(secret, storage.SealStream(orders))}
+	queue, token := queueWithToken()
 	var mu sync.Mutex
 	seen := 0
 	inspect := func(m *nats.Msg) {
@@ -178,10 +179,8 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 		defer mu.Unlock()
 		seen++
 		all, _ := json.Marshal(m.Header)
-		for _, s := range secrets {
-			if strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), s) {
-				t.Errorf("a token is in %s %s %s %s", m.Subject, m.Reply, all, m.Data)
-			}
+		if strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), token) {
+				t.Errorf("the token is in %s %s %s %s", m.Subject, m.Reply, all, m.Data)
 		}
 	}
 	for _, subject := range []string{">", "$JS.>", "$SYS.>", "_INBOX.>", "$JS.EVENT.>"} {
@@ -189,19 +188,17 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	openOrigin(t, b)
+	must.Get(b.OpenOrigin(deadline(t), queue))(t)
 	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 1500))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 1500))
 	readTo(t, replica, 1, 1500)
 	if err := errors.Join(replica.PutSeal(deadline(t), sealOf(0)), replica.Trim(deadline(t), 3)); err != nil {
 		t.Fatal(err)
 	}
-	visible := []string{foreign.Stream(), storage.SealStream(foreign)}
-	visible[1] = orders.Stream()
-	for _, stream := range visible {
+	for _, stream := range []string{foreign.Stream(), queue.ID.Stream()} {
 		for subject, body := range map[string]string{
 			"$JS.API.STREAM.INFO." + stream: `{"subjects_filter":">","deleted_details":true}`, "$JS.us-east.API.STREAM.INFO." + stream: "",
 			"$JS.API.STREAM.LIST": "", "$JS.API.STREAM.NAMES": `{"subject":"geomq.>"}`, "$JS.API.INFO": "",
@@ -286,4 +283,11 @@ func TestLinksAndClientsAreIsolated(t *testing.T) {
 	if m, err := seen.NextMsg(testkit.RequestTimeout); err != nil || m.Subject != "mine" {
 		t.Fatalf("the client saw %+v, %v", m, err)
 	}
+}
+
+// queueWithToken describes a queue, and returns the secret part of its subjects.
+func queueWithToken() (cfg streams.LogConfig, token string) {
+	spread := geo.Spread{Queues: 2, Key: 2}
+	cfg = streams.LogConfig{ID: spread.CommitLogs("KEYED", "us-east")[0], Topics: []geo.Topic{"keyed.>"}, Spread: spread}
+	return cfg, strings.Split(streams.QueuesPrefix(cfg.ID.Log, spread, secret), ".")[2]
 }

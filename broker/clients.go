@@ -317,3 +317,12 @@ func (b *Broker) SetBroadcast(logs map[geo.LogName]geo.Topics) error {
 func (b *Broker) Fetch(m *nats.Msg) {
 	b.virtual.Fetch(strings.TrimPrefix(m.Subject, access.FetchSubject), m.Reply, m.Data)
 }
+
+// protectStream keeps a conditional publish from stopping a replicated JetStream stream, such as a bucket or a client's own.
+func (b *Broker) protectStream(s *server.Server, account, stream string) {
+	err := embedded.CheckLastMessageID(s, account, stream)
+	if err != nil {
+		b.cfg.Log.Error("a publish with a wrong Nats-Expected-Last-Msg-Id would stop this stream; restart this broker",
+			"stream", stream, "error", err)
+	}
+}

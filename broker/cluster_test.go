@@ -16,8 +16,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/embedded"
 	"geomq/geo"
@@ -228,12 +229,12 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	knownToAll(l.broker, 10)
 	for first := l.broker; l.broker == first; l = atLeader(t, brokers, l) {
 		stepDown(first, id)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 10}, makeEntries(11, 15))
+	appendAll(t, l, logstore.AppenderConfig{Last: 10}, makeEntries(11, 15))
 	knownToAll(l.broker, 15)
 
 	for _, b := range brokers {
@@ -312,7 +313,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker) {
 		if attempts%2 == 1 { // the others may be forwarded
 			l = atLeader(t, brokers, l)
 		}
-		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: end})
+		a, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: end})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -347,9 +348,9 @@ func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 		t.Fatal(err)
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	skip(t, l, 10, through)
-	appendAll(t, l, storage.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
+	appendAll(t, l, logstore.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
 	skip(t, l, through+5, through+8)
 	for _, b := range brokers {
 		await(t, func() bool {
@@ -369,7 +370,7 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	l = atLeader(t, brokers, l)
 	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
 	at := must.Get(follower.Lookup(deadline(t), id))(t)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 3))
 
 	r := must.Get(at.Read(deadline(t), 1, 1<<20))(t)
 	defer r.Close()
@@ -395,7 +396,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	for i := range 4 {
 		all[len(all)-5-i].Body = make([]byte, other.MaxPayload()*3/4)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, all)
+	appendAll(t, l, logstore.AppenderConfig{}, all)
 	if err := l.DeleteEntries(deadline(t), []geo.Offset{n + 7}); err != nil {
 		t.Fatal(err)
 	}
@@ -409,7 +410,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	if entries, err := r.Next(short); len(entries) > 0 || !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("at the end: %d entries, %v", len(entries), err)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: n + 3000}, makeEntries(n+3001, n+3001))
+	appendAll(t, l, logstore.AppenderConfig{Last: n + 3000}, makeEntries(n+3001, n+3001))
 	sameEntries(t, upTo(t, r, n+3001), makeEntries(n+3001, n+3001))
 	if info := must.Get(other.api.StreamInfo(deadline(t), id.Stream()))(t); info.State.Consumers > 0 {
 		t.Errorf("the stream has %d consumers", info.State.Consumers)
@@ -427,7 +428,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	if err := l.broker.Remove(deadline(t), id); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, logreader.ErrReader) {
 		t.Errorf("after the log was removed: %v", err)
 	}
 }

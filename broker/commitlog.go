@@ -10,7 +10,6 @@ import (
 	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -134,7 +133,7 @@ func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {
 		return err
 	}
 	if first > have.Last+1 {
-		return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, storage.ErrBeyondEnd, have.Last)
+		return fmt.Errorf("trim %s to %d: %w: it ends at %d", l.id, first, logstore.ErrBeyondEnd, have.Last)
 	}
 	if first > have.First {
 		if err := l.broker.store.Trim(ctx, l.id, first); err != nil {

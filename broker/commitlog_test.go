@@ -7,7 +7,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -23,7 +23,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 		t.Fatalf("new replica holds %+v", e)
 	}
 	want := makeEntries(1_000_001, 1_000_500)
-	appendAll(t, l, storage.AppenderConfig{Last: 1_000_000}, want)
+	appendAll(t, l, logstore.AppenderConfig{Last: 1_000_000}, want)
 	sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
 	// The first offset applies only at creation.
 	again := openReplica(t, b, 2_000_000)
@@ -37,7 +37,7 @@ func TestReplicaMayBeginAnywhere(t *testing.T) {
 
 func TestTrimRemovesFromTheFront(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 100))
 	for _, step := range []struct{ trim, first geo.Offset }{{1, 1}, {41, 41}, {20, 41}, {101, 101}} {
 		if err := l.Trim(deadline(t), step.trim); err != nil {
 			t.Fatal(err)
@@ -46,10 +46,10 @@ func TestTrimRemovesFromTheFront(t *testing.T) {
 			t.Fatalf("after trimming to %d the extent is %+v", step.trim, e)
 		}
 	}
-	if err := l.Trim(deadline(t), 102); !errors.Is(err, storage.ErrBeyondEnd) {
+	if err := l.Trim(deadline(t), 102); !errors.Is(err, logstore.ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 100}, makeEntries(101, 110))
+	appendAll(t, l, logstore.AppenderConfig{Last: 100}, makeEntries(101, 110))
 	sameEntries(t, readTo(t, l, 101, 110), makeEntries(101, 110))
 }
 
@@ -73,7 +73,7 @@ func TestTrimLiveOrigin(t *testing.T) {
 	if e := extentOf(t, origin); e.First != 11 || e.Last != 11 {
 		t.Fatalf("after trimming to 11 and one write the extent is %+v", e)
 	}
-	if err := origin.Trim(deadline(t), 13); !errors.Is(err, storage.ErrBeyondEnd) {
+	if err := origin.Trim(deadline(t), 13); !errors.Is(err, logstore.ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -85,7 +85,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 			cfg.SyncAlways = sync
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
-			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 700))
+			appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 700))
 			epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 700, First: 10_701}}
 			if err := l.SetEpochs(deadline(t), epochs); err != nil {
 				t.Fatal(err)
@@ -105,7 +105,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 			if e := extentOf(t, l); e.Last != 700 || e.Entries != 700 || e.Epochs.String() != epochs.String() {
 				t.Fatalf("the log holds %+v", e)
 			}
-			appendAll(t, l, storage.AppenderConfig{Last: 700}, makeEntries(701, 710))
+			appendAll(t, l, logstore.AppenderConfig{Last: 700}, makeEntries(701, 710))
 			sameEntries(t, readTo(t, l, 1, 710), makeEntries(1, 710))
 		})
 	}
@@ -134,7 +134,7 @@ func TestLookupAndList(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 5))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 5))
 	held, err := b.CommitLogs(deadline(t))
 	if err != nil || len(held) != 2 {
 		t.Fatalf("got %+v, %v", held, err)

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"geomq/broker/consume/virtual"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/embedded"
+	"geomq/broker/store/publish"
 	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/geo/certs"
@@ -64,7 +64,7 @@ type Config struct {
 	PublishLatency func(geo.CommitLog) func(time.Duration)
 	// Confirmer, if not nil, returns the Confirmer of a log that this region writes, or nil. It must return the same one for
 	// as long as the log's stream exists, and may be called before Open returns.
-	Confirmer func(geo.CommitLog) storage.Confirmer
+	Confirmer func(geo.CommitLog) publish.Confirmer
 	// Reserved, if not nil, reports whether a producer's message may have the offset next in a log of a standalone server.
 	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
 	// Looking up such a log fails while the broker cannot enforce this.

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/consume/consumers"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -88,7 +88,7 @@ func TestGroupConsumerLifecycle(t *testing.T) {
 	if got := member(t, b, foreign, 5); len(got) != 0 {
 		t.Errorf("a paused consumer delivers %d entries", len(got))
 	}
-	if err := resetConsumer(deadline(t), replica, billing.Name, 11); !errors.Is(err, storage.ErrBeyondEnd) {
+	if err := resetConsumer(deadline(t), replica, billing.Name, 11); !errors.Is(err, logstore.ErrBeyondEnd) {
 		t.Errorf("a floor beyond the end: %v", err)
 	}
 	steps := []error{

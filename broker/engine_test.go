@@ -13,7 +13,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -48,7 +49,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -64,7 +65,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	if err := b.Restart(deadline(t)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, logreader.ErrReader) {
 		t.Errorf("the reader ends with %v", err)
 	}
 	<-a.Done()
@@ -74,7 +75,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 	if e := extentOf(t, l); e.Last != 1000 || e.Entries != 1000 {
 		t.Fatalf("the replica holds %+v", e)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 1000}, makeEntries(1001, 2000))
+	appendAll(t, l, logstore.AppenderConfig{Last: 1000}, makeEntries(1001, 2000))
 	sameEntries(t, readTo(t, l, 1, 2000), makeEntries(1, 2000))
 }
 
@@ -82,7 +83,7 @@ func TestReadersAndAppendersResumeAfterRestart(t *testing.T) {
 func TestRestartDuringJournalWrites(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "us-east"))
-	j := openJournal(t, b, storage.JournalConfig{})
+	j := openJournal(t, b)
 	const many = 3000
 	restarted := make(chan error, 1)
 	err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) {
@@ -101,7 +102,7 @@ func TestRestartDuringJournalWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	seen := map[string]bool{}
-	err = j.Each(deadline(t), 0, func(r storage.Record) error {
+	err = j.Each(deadline(t), 0, func(r logstore.Record) error {
 		if seen[r.Key] || string(r.Data) != r.Key {
 			return fmt.Errorf("record %d is %s: %s, seen %t", r.Seq, r.Key, r.Data, seen[r.Key])
 		}

@@ -5,20 +5,21 @@ import (
 	"fmt"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
 // Read opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
 // next offset to be written. window limits its memory use in bytes.
-func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
-	b := l.broker
-	source := storage.ReadSource{
-		ID: l.id, API: b.api, Parts: b.store, Info: l.info, Created: l.Created, End: l.end, Suspect: b.Suspect,
-		Current: func() bool { return b.store.Follows(l.id) },
+func (l *CommitLog) Read(ctx context.Context, from geo.Offset, window int) (*logreader.Reader, error) {
+	info, err := l.info(ctx)
+	if err != nil {
+		return nil, err
 	}
-	return storage.OpenReader(ctx, source, from, window)
+	source := logreader.Source{ID: l.id, Store: l.broker.store, Conn: l.broker.api.Conn}
+	return logreader.Open(source, info, from, window)
 }
 
 // Entry returns the entry at offset with at most one request. The error wraps ErrNoEntry if there is none.
@@ -57,7 +58,7 @@ func (l *CommitLog) Newest(ctx context.Context, topics ...geo.Topic) (geo.Offset
 
 // Appender opens a writer for a replica, or for a fenced origin whose offsets BeginRestore has announced. The log must
 // end at cfg.Last. If it does not, or if another Appender writes first, the next write fails with a *jsapi.FencedError.
-func (l *CommitLog) Appender(ctx context.Context, cfg storage.AppenderConfig) (Appender, error) {
+func (l *CommitLog) Appender(ctx context.Context, cfg logstore.AppenderConfig) (*logstore.Appender, error) {
 	return l.broker.store.Appender(ctx, l.id, cfg)
 }
 

@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -176,7 +176,7 @@ func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 func TestFenceOnReplica(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 77))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 77))
 	fenced, err := l.Fenced(deadline(t))
 	end, failed := l.Fence(deadline(t))
 	if err != nil || failed != nil || !fenced || end != 77 {
@@ -190,7 +190,7 @@ func TestFenceOnReplica(t *testing.T) {
 			t.Errorf("%s a replica: %v", what, err)
 		}
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 77}, makeEntries(78, 80))
+	appendAll(t, l, logstore.AppenderConfig{Last: 77}, makeEntries(78, 80))
 }
 
 // Another stream has captured the topics in the meantime.

@@ -6,20 +6,19 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 )
 
-// Fence removes an origin's topics from its stream, so that only an Appender can write it. It returns the log's exact
-// end, after all messages that the server had accepted. Retention by size and count is suspended while the log is
+// Fence removes an origin's topics from its definition, so that only an Appender can write it. It returns the log's exact
+// end, after all messages that had been accepted. Retention by size and count is suspended while the log is
 // fenced. The fence survives restarts and OpenOrigin, until Unfence.
 //
 // For a replica, Fence only returns the exact end.
 func (l *CommitLog) Fence(ctx context.Context) (geo.Offset, error) {
 	if l.role == streams.Origin {
 		err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-			return streams.Fence(info.Config, l.id, l.broker.cfg.Secret), nil
+			return streams.Fence(info.Config), nil
 		})
 		if err != nil {
 			return 0, fmt.Errorf("fence %s: %w", l.id, err)
@@ -32,7 +31,7 @@ func (l *CommitLog) Fence(ctx context.Context) (geo.Offset, error) {
 	return end, nil
 }
 
-// Unfence restores the stream's topics and retention limits, and cuts the ranges announced by BeginRestore at the log's
+// Unfence restores the log's topics and retention limits, and cuts the ranges announced by BeginRestore at the log's
 // end. It fails with ErrDoubt if entries may be lost, and with ErrHoles if the offsets before the newest epoch have not
 // been skipped. It returns a *jsapi.ConflictError if a client's stream or another log captures any of the topics.
 func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
@@ -51,18 +50,17 @@ func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
 	}
 	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		if who := info.Config.Metadata[streams.DoubtKey]; who != "" {
-			return info.Config, fmt.Errorf("%w by %s", storage.ErrDoubt, who)
+			return info.Config, fmt.Errorf("%w by %s", ErrDoubt, who)
 		}
 		if own := streams.Extent(info); own.Epochs.Latest().First > own.Last+1 { // the previous leader may have just started the epoch
-			return info.Config, fmt.Errorf("%w: it begins at %d, and the log ends at %d", storage.ErrHoles, own.Epochs.Latest().First, own.Last)
+			return info.Config, fmt.Errorf("%w: it begins at %d, and the log ends at %d", ErrHoles, own.Epochs.Latest().First, own.Last)
 		}
 		next := streams.Unfence(info.Config)
 		spread, err := streams.SpreadOf(&info.Config)
 		if err != nil {
 			return next, err
 		}
-		next.Subjects = streams.Subjects(l.id, topics, spread, streams.Entrances[0], l.broker.cfg.Secret)
-		next.SubjectTransform = streams.OriginTransform(l.id, next.Replicas, l.broker.cfg.Secret)
+		next.Subjects = streams.Subjects(l.id, topics, spread, l.broker.cfg.Secret)
 		if spread.Several() {
 			next = streams.WithMetadata(next, streams.TopicsKey, streams.Joined(topics))
 		}
@@ -74,7 +72,7 @@ func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
 	return nil
 }
 
-// Fenced reports whether only an Appender can write the stream, which is always true for a replica.
+// Fenced reports whether only an Appender can write the log, which is always true for a replica.
 func (l *CommitLog) Fenced(ctx context.Context) (bool, error) {
 	if l.role == streams.Replica {
 		return true, nil
@@ -86,8 +84,8 @@ func (l *CommitLog) Fenced(ctx context.Context) (bool, error) {
 	return streams.IsFenced(&info.Config), nil
 }
 
-// An origin stores entries as producers sent them, except that restored entries are escaped as in a replica. The
-// content cannot distinguish the two, since a producer could send the same bytes. The escaped offsets are therefore
+// A backup has an origin's entries as producers sent them, except that restored entries are escaped as in a replica, because they
+// have two times. The content cannot distinguish the two, since a producer could send the same bytes. The escaped offsets are therefore
 // recorded before the first such entry is written, and corrected before producers resume.
 
 // BeginRestore announces that an Appender will write a fenced origin from its end up to through. It can be repeated,

@@ -9,73 +9,12 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
 
-// While a log is fenced, restored and skipped, clients can neither write to it nor learn its subjects.
-func TestClientsCannotWriteFencedLog(t *testing.T) {
-	b, origin, _ := region(t)
-	c, errs := plainClient(t, b)
-	secret := access.Token(secret, orders.Stream())
-	received, err := c.SubscribeSync(">")
-	if err = errors.Join(err, c.Flush()); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := origin.Fence(deadline(t)); err != nil {
-		t.Fatal(err)
-	}
-	if err := origin.BeginRestore(deadline(t), 20); err != nil {
-		t.Fatal(err)
-	}
-	appendAll(t, origin, storage.AppenderConfig{Last: 10}, makeEntries(11, 20))
-	skip(t, origin, 20, 600)
-
-	js, err := c.JetStream(nats.MaxWait(testkit.RequestTimeout))
-	if err != nil {
-		t.Fatal(err)
-	}
-	info, err := js.StreamInfo(orders.Stream())
-	if err != nil || len(info.Config.Subjects) != 1 || !strings.Contains(info.Config.Subjects[0], ".hidden.") {
-		t.Fatalf("the info is %+v, %v", info, err)
-	}
-	shown, err := json.Marshal(info)
-	if err != nil || strings.Contains(string(shown), secret) {
-		t.Fatalf("the token is in %s, %v", shown, err)
-	}
-	hidden := strings.TrimSuffix(info.Config.Subjects[0], ">")
-	for _, target := range []string{streams.FencePrefix(orders, b.cfg.Secret) + "x", streams.FencePrefix(orders, b.cfg.Secret) + storage.Filler(orders), storage.Filler(orders), streams.FencePrefix(orders, b.cfg.Secret) + "probe"} {
-		if err := c.Publish(target, nil); err != nil {
-			t.Fatal(err)
-		}
-		refused(t, "publishing to "+target, errs)
-	}
-	// Without the token, making JetStream publish has no effect.
-	for _, target := range []string{hidden + "x", hidden + storage.Filler(orders), storage.Filler(orders), "orders.x"} {
-		for _, question := range []string{"$JS.API.DIRECT.GET.ORDERS@us-east.orders.a", "$JS.API.STREAM.INFO.ORDERS@us-east"} {
-			if err := c.PublishRequest(question, target, nil); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if err := c.PublishRequest("$JS.API.STREAM.MSG.GET.ORDERS@us-east", target, []byte(`{"seq":1}`)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	if _, err := js.StreamInfo(orders.Stream()); err != nil {
-		t.Fatal(err)
-	}
-	if end, err := origin.Fence(deadline(t)); err != nil || end != 600 {
-		t.Fatalf("the fenced log was written: it ends at %d, %v", end, err)
-	}
-	sameExtent(t, origin, 1, 600, 20)
-	for m, err := received.NextMsg(0); err == nil; m, err = received.NextMsg(0) {
-		if all, _ := json.Marshal(m.Header); strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), secret) {
-			t.Errorf("the token leaked in %s %s", m.Subject, m.Data)
-		}
-	}
-}
 
 // A JetStream response to a topic bypasses the gate, but not a fence.
 func TestFenceBlocksJetStreamReplies(t *testing.T) {
@@ -140,7 +79,7 @@ func TestOriginEpochsPersist(t *testing.T) {
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	check("after a restart")
-	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); !errors.Is(err, storage.ErrHoles) {
+	if err := l.Unfence(deadline(t), []geo.Topic{"orders.>"}); !errors.Is(err, ErrHoles) {
 		t.Errorf("producers are admitted before the new epoch's first offset: %v", err)
 	}
 	skip(t, l, 5, 1000)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -54,7 +54,7 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 	restored[0].Time = time.Now().Add(-time.Hour).UnixNano()
 	long := strings.Repeat("x", 61<<10) // too large to be stored as a header
 	restored[100].Header = fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: back-102\r\nLong: %s\r\n\r\n", long)
-	appendAll(t, l, storage.AppenderConfig{Last: 1}, restored)
+	appendAll(t, l, logstore.AppenderConfig{Last: 1}, restored)
 	skip(t, l, 300, 100_000)
 	again := func() {
 		t.Helper()
@@ -93,7 +93,7 @@ func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
 	}
 	restored := makeEntries(1, 1)
 	restored[0].Time = time.Now().UnixNano()
-	appendAll(t, l, storage.AppenderConfig{}, restored)
+	appendAll(t, l, logstore.AppenderConfig{}, restored)
 	if err := l.Unfence(deadline(t), cfg.Topics); err != nil {
 		t.Fatal(err)
 	}

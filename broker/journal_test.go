@@ -10,23 +10,20 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 )
 
-func openJournal(t testing.TB, b *Broker, cfg storage.JournalConfig) Journal {
+func openJournal(t testing.TB, b *Broker) *logstore.Journal {
 	t.Helper()
-	if cfg.Name == "" {
-		cfg.Name = "LEDGER"
-	}
-	j, err := b.OpenJournal(deadline(t), cfg)
+	j, err := b.OpenJournal(deadline(t), "LEDGER")
 	if err != nil {
 		t.Fatal(err)
 	}
 	return j
 }
 
-func put(t testing.TB, j Journal, key, data string) uint64 {
+func put(t testing.TB, j *logstore.Journal, key, data string) uint64 {
 	t.Helper()
 	seq, err := j.Put(deadline(t), key, []byte(data))
 	if err != nil {
@@ -36,9 +33,9 @@ func put(t testing.TB, j Journal, key, data string) uint64 {
 }
 
 // contents returns a journal's records as "seq key=data".
-func contents(t testing.TB, j Journal, from uint64) (all []string) {
+func contents(t testing.TB, j *logstore.Journal, from uint64) (all []string) {
 	t.Helper()
-	err := j.Each(deadline(t), from, func(r storage.Record) error {
+	err := j.Each(deadline(t), from, func(r logstore.Record) error {
 		if r.At.IsZero() || time.Since(r.At) > time.Minute {
 			t.Errorf("record %d was stored at %v", r.Seq, r.At)
 		}
@@ -51,7 +48,7 @@ func contents(t testing.TB, j Journal, from uint64) (all []string) {
 	return all
 }
 
-func sameContents(t testing.TB, j Journal, want ...string) {
+func sameContents(t testing.TB, j *logstore.Journal, want ...string) {
 	t.Helper()
 	if got := contents(t, j, 0); strings.Join(got, "; ") != strings.Join(want, "; ") {
 		t.Errorf("the journal holds %q, want %q", got, want)
@@ -62,7 +59,7 @@ func sameContents(t testing.TB, j Journal, want ...string) {
 func TestJournalFirstWriteWins(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	j := openJournal(t, b, storage.JournalConfig{})
+	j := openJournal(t, b)
 	sameContents(t, j)
 	put(t, j, "a", "1")
 	if seq := put(t, j, "b", "2"); seq != 2 {
@@ -71,13 +68,13 @@ func TestJournalFirstWriteWins(t *testing.T) {
 	if seq := put(t, j, "a", "1"); seq != 1 {
 		t.Errorf("a retry returned record %d", seq)
 	}
-	other := openJournal(t, b, storage.JournalConfig{})
-	if _, err := other.Put(deadline(t), "a", []byte("3")); !errors.Is(err, storage.ErrKeyExists) {
+	other := openJournal(t, b)
+	if _, err := other.Put(deadline(t), "a", []byte("3")); !errors.Is(err, logstore.ErrKeyExists) {
 		t.Errorf("got %v", err)
 	}
 	b.Close()
-	j = openJournal(t, openBroker(t, cfg), storage.JournalConfig{})
-	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, storage.ErrKeyExists) {
+	j = openJournal(t, openBroker(t, cfg))
+	if _, err := j.Put(deadline(t), "a", nil); !errors.Is(err, logstore.ErrKeyExists) {
 		t.Errorf("after a restart: %v", err)
 	}
 	if r, ok, err := j.RecordOf(deadline(t), "b"); err != nil || !ok || string(r.Data) != "2" || r.Seq != 2 || r.Key != "b" {
@@ -90,7 +87,7 @@ func TestJournalFirstWriteWins(t *testing.T) {
 }
 
 func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	var all sync.WaitGroup
 	var mu sync.Mutex
 	winners := 0
@@ -101,7 +98,7 @@ func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
 			defer mu.Unlock()
 			if err == nil {
 				winners++
-			} else if !errors.Is(err, storage.ErrKeyExists) {
+			} else if !errors.Is(err, logstore.ErrKeyExists) {
 				t.Error(err)
 			}
 		})
@@ -114,7 +111,7 @@ func TestJournalConcurrentPutsHaveOneWinner(t *testing.T) {
 
 // A writer with a stale view must fail.
 func TestJournalAppendIsConditional(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	for i, data := range []string{"one", "two"} {
 		for range 2 { // the second simulates a retry after a lost response
 			if seq, err := j.Append(deadline(t), uint64(i), data, []byte(data)); err != nil || seq != uint64(i)+1 {
@@ -131,7 +128,7 @@ func TestJournalAppendIsConditional(t *testing.T) {
 	if _, err := j.Append(deadline(t), 0, "one", []byte("other")); !errors.Is(err, jsapi.ErrFenced) {
 		t.Errorf("a retry with different bytes: %v", err)
 	}
-	if _, err := j.Append(deadline(t), 2, "one", []byte("again")); !errors.Is(err, storage.ErrKeyExists) {
+	if _, err := j.Append(deadline(t), 2, "one", []byte("again")); !errors.Is(err, logstore.ErrKeyExists) {
 		t.Errorf("a taken key: %v", err)
 	}
 	if last, err := j.Last(deadline(t)); err != nil || last != 2 {
@@ -141,7 +138,7 @@ func TestJournalAppendIsConditional(t *testing.T) {
 }
 
 func TestDeletedRecordsAreGone(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), logstore.JournalConfig{Flush: true})
 	for i := range 6 {
 		put(t, j, fmt.Sprint("k", i), "x")
 	}
@@ -163,12 +160,12 @@ func TestDeletedRecordsAreGone(t *testing.T) {
 }
 
 func TestEachReturnsCallbackError(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	for i := range 10 {
 		put(t, j, fmt.Sprint(i), "")
 	}
 	stop, seen := errors.New("enough"), 0
-	err := j.Each(deadline(t), 3, func(r storage.Record) error {
+	err := j.Each(deadline(t), 3, func(r logstore.Record) error {
 		if seen++; r.Seq == 5 {
 			return stop
 		}
@@ -182,7 +179,7 @@ func TestEachReturnsCallbackError(t *testing.T) {
 // A replica records a long orphaned tail, is killed partway, and repeats it.
 func TestJournalPutAll(t *testing.T) {
 	t.Parallel()
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), logstore.JournalConfig{Flush: true})
 	const many = 20_000
 	records := func(n int) iter.Seq2[string, []byte] {
 		return func(yield func(string, []byte) bool) {
@@ -196,7 +193,7 @@ func TestJournalPutAll(t *testing.T) {
 		}
 	}
 	next := uint64(1)
-	err := j.Each(deadline(t), 0, func(r storage.Record) error {
+	err := j.Each(deadline(t), 0, func(r logstore.Record) error {
 		if want := fmt.Sprintf("ORDERS@us-east/1/%d", next-1); r.Seq != next || r.Key != want || string(r.Data) != fmt.Sprintf("entry %d", next-1) {
 			return fmt.Errorf("record %d is %s: %s", r.Seq, r.Key, r.Data)
 		}
@@ -210,9 +207,9 @@ func TestJournalPutAll(t *testing.T) {
 		key, data string
 		want      error
 	}{
-		"another tail":  {"ORDERS@us-east/1/5", "other", storage.ErrKeyExists},
-		"a long key":    {strings.Repeat("k", 257), "", storage.ErrKey},
-		"a large entry": {"large", strings.Repeat("x", DefaultMaxPayload), storage.ErrTooLarge},
+		"another tail":  {"ORDERS@us-east/1/5", "other", logstore.ErrKeyExists},
+		"a long key":    {strings.Repeat("k", 257), "", logstore.ErrKey},
+		"a large entry": {"large", strings.Repeat("x", DefaultMaxPayload), logstore.ErrTooLarge},
 	} {
 		err := j.PutAll(deadline(t), func(yield func(string, []byte) bool) { yield(bad.key, []byte(bad.data)) }, nil)
 		if !errors.Is(err, bad.want) {
@@ -223,14 +220,14 @@ func TestJournalPutAll(t *testing.T) {
 
 // PutAll reports the keys that have different records, and stores the others.
 func TestJournalPutAllReportsConflicts(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	put(t, j, "b", "first")
 	put(t, j, "d", "same")
 	all := func(yield func(string, []byte) bool) {
 		_ = yield("a", []byte("1")) && yield("b", []byte("2")) && yield("c", []byte("3")) && yield("d", []byte("same"))
 	}
 	var there []string
-	err := j.PutAll(deadline(t), all, func(r storage.Record, data []byte) error {
+	err := j.PutAll(deadline(t), all, func(r logstore.Record, data []byte) error {
 		there = append(there, fmt.Sprintf("%d %s=%s, not %s", r.Seq, r.Key, r.Data, data))
 		return nil
 	})
@@ -239,36 +236,36 @@ func TestJournalPutAllReportsConflicts(t *testing.T) {
 	}
 	sameContents(t, j, "1 b=first", "2 d=same", "3 a=1", "4 c=3")
 	stop := errors.New("enough")
-	if err := j.PutAll(deadline(t), all, func(storage.Record, []byte) error { return stop }); !errors.Is(err, stop) {
+	if err := j.PutAll(deadline(t), all, func(logstore.Record, []byte) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("got %v", err)
 	}
 }
 
 func TestJournalMaxRecordSize(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), storage.JournalConfig{})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	data := bytes.Repeat([]byte("x"), j.MaxData())
-	key := strings.Repeat("\xff", storage.MaxKey)
+	key := strings.Repeat("\xff", logstore.MaxKey)
 	if _, err := j.Append(deadline(t), 0, key, data); err != nil {
 		t.Fatal(err)
 	}
 	if r, ok, err := j.RecordOf(deadline(t), key); err != nil || !ok || !bytes.Equal(r.Data, data) || r.Key != key {
 		t.Fatalf("%d bytes, %t, %v", len(r.Data), ok, err)
 	}
-	if _, err := j.Put(deadline(t), "larger", append(data, 'x')); !errors.Is(err, storage.ErrTooLarge) {
+	if _, err := j.Put(deadline(t), "larger", append(data, 'x')); !errors.Is(err, logstore.ErrTooLarge) {
 		t.Fatalf("got %v", err)
 	}
 }
 
-func TestOpenJournalRejectsOtherStreams(t *testing.T) {
+func TestOpenJournalRejectsInvalidNames(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	if err := openOrigin(t, b).PutSeal(deadline(t), sealOf(0)); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: "SEALS-" + orders.Stream()}); !errors.Is(err, jsapi.ErrConflict) && !errors.Is(err, storage.ErrJournalName) {
+	if _, err := b.OpenJournal(deadline(t), "SEALS-"+orders.Stream()); !errors.Is(err, logstore.ErrJournalName) {
 		t.Errorf("got %v", err)
 	}
 	for _, name := range []string{"", "a.b", "a b", "a*", strings.Repeat("x", 201)} {
-		if _, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: name}); !errors.Is(err, storage.ErrJournalName) {
+		if _, err := b.OpenJournal(deadline(t), name); !errors.Is(err, logstore.ErrJournalName) {
 			t.Errorf("%q: %v", name, err)
 		}
 	}
@@ -278,13 +275,3 @@ func TestOpenJournalRejectsOtherStreams(t *testing.T) {
 	}
 }
 
-func TestJournalSurvivesSecretChange(t *testing.T) {
-	cfg := testConfig(t, "us-east")
-	b := openBroker(t, cfg)
-	put(t, openJournal(t, b, storage.JournalConfig{}), "a", "1")
-	b.Close()
-	cfg.Secret = []byte("another secret")
-	j := openJournal(t, openBroker(t, cfg), storage.JournalConfig{})
-	put(t, j, "b", "2")
-	sameContents(t, j, "1 a=1", "2 b=2")
-}

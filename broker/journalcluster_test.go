@@ -8,18 +8,18 @@ import (
 	"sync/atomic"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 )
 
 // journalInACluster writes one journal from three brokers while one of them restarts.
 func journalInACluster(t *testing.T, brokers []*Broker) {
-	opened := make([]Journal, len(brokers))
+	opened := make([]*logstore.Journal, len(brokers))
 	var all sync.WaitGroup
 	for i, b := range brokers {
 		all.Go(func() {
 			var err error
-			if opened[i], err = b.OpenJournal(deadline(t), storage.JournalConfig{Name: "LEDGER", Replicas: 3, Flush: true}); err != nil {
+			if opened[i], err = b.OpenJournal(deadline(t), "LEDGER"); err != nil {
 				t.Error(err)
 			}
 		})
@@ -51,7 +51,7 @@ func journalInACluster(t *testing.T, brokers []*Broker) {
 		if got := contents(t, j, 0); len(got) != 3*each {
 			t.Errorf("broker %d sees %d records: %s", i, len(got), strings.Join(got, "; "))
 		}
-		if _, err := j.Put(deadline(t), "0 of 0", []byte("other")); !errors.Is(err, storage.ErrKeyExists) {
+		if _, err := j.Put(deadline(t), "0 of 0", []byte("other")); !errors.Is(err, logstore.ErrKeyExists) {
 			t.Errorf("broker %d: %v", i, err)
 		}
 	}
@@ -59,7 +59,7 @@ func journalInACluster(t *testing.T, brokers []*Broker) {
 }
 
 // contested puts the same keys from all brokers concurrently. One wins, and the others get ErrTaken.
-func contested(t *testing.T, opened []Journal) {
+func contested(t *testing.T, opened []*logstore.Journal) {
 	var all sync.WaitGroup
 	for n := range 50 {
 		var first atomic.Int32
@@ -67,7 +67,7 @@ func contested(t *testing.T, opened []Journal) {
 			all.Go(func() {
 				if _, err := j.Put(deadline(t), fmt.Sprint("contested ", n), fmt.Append(nil, i)); err == nil {
 					first.Add(1)
-				} else if !errors.Is(err, storage.ErrKeyExists) {
+				} else if !errors.Is(err, logstore.ErrKeyExists) {
 					t.Errorf("broker %d: %v", i, err)
 				}
 			})

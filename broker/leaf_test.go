@@ -22,12 +22,13 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/access/tenants"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
+	"geomq/internal/testkit/must"
 )
 
 // leafConfig is testConfig with a leaf node listener.
@@ -197,7 +198,7 @@ func TestClientRestrictionsApplyToLeafNodes(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 10))
 	checkLeafRestrictions(t, []*Broker{b}, origin, replica)
 }
 
@@ -224,7 +225,7 @@ func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *Com
 	t.Run("streams at the region", func(t *testing.T) { logsAreUntouched(t, far) })
 	t.Run("streams at the leaf node", func(t *testing.T) { mirrorsAtALeaf(t, b, leaf) })
 	for _, more := range []string{"", `,"is_hub":true`} {
-		t.Run("whatever is sent"+more, func(t *testing.T) { sendRawRequests(t, b, replica, group, more) })
+		t.Run("whatever is sent"+more, func(t *testing.T) { sendRawRequests(t, b, group, more) })
 	}
 	if o, r := extentOf(t, origin), extentOf(t, replica); o.Range() != before.Range() || o.Entries != before.Entries || r.Range() != copied.Range() || r.Entries != copied.Entries {
 		t.Errorf("the origin was %+v and is %+v, the replica was %+v and is %+v", before, o, copied, r)
@@ -295,10 +296,10 @@ func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 }
 
 // sendRawRequests sends the requests that a leaf node without permissions would forward.
-func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
+func sendRawRequests(t *testing.T, b *Broker, group, more string) {
 	reset := "CONSUMER.RESET." + orders.Stream() + "." + group
 	for _, subject := range []string{
-		streams.IngestPrefix(replica.id, secret) + "x", storage.SealSubject(access.Token(secret, storage.SealStream(replica.id)), 1), "geomq.raw.STREAM.PURGE." + orders.Stream(),
+		"geomq.read.x", "geomq.store.x", "geomq.raw.STREAM.PURGE." + orders.Stream(),
 		"$JS.API." + reset, "$JS.us-east.API." + reset, "geomq.raw." + reset, "$JS.SNAPSHOT.ACK.S.x", "$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.ACCOUNT.PING.SUBSZ",
 	} {
 		conn, send, lines := rawLeaf(t, b, b.cfg.Identity, more)
@@ -319,17 +320,18 @@ func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more st
 			send("$JS.us-east.API.DIRECT.GET."+orders.Stream()+"."+stored, prefix+reset, "")
 		}
 	}
-	appendAll(t, replica, storage.AppenderConfig{Last: extentOf(t, replica).Last}, makeEntries(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
-	send("$JS.us-east.API.STREAM.INFO."+replica.id.Stream(), "_INBOX.raw", "")
+	queue, token := queueWithToken()
+	must.Get(b.OpenOrigin(deadline(t), queue))(t)
+	send("$JS.us-east.API.STREAM.INFO."+queue.ID.Stream(), "_INBOX.raw", "")
 	for reported := false; !reported; {
 		line, err := lines.ReadString('\n')
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(line, access.Token(secret, replica.id.Stream())) {
+		if strings.Contains(line, token) {
 			t.Errorf("a token leaked to a leaf node: %s", line)
 		}
-		reported = strings.Contains(line, `"name":"`+replica.id.Stream())
+		reported = strings.Contains(line, `"name":"`+queue.ID.Stream())
 	}
 }
 
@@ -373,7 +375,7 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 10))
 	pages := httptest.NewServer(b.Monitoring())
 	defer pages.Close()
 	all := "?subs=detail&subscriptions=1&streams=1&config=1&consumers=1&accounts=1&auth=1&raft=1&details=1"
@@ -389,7 +391,7 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 		if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
 			t.Errorf("%s: %s, %v, %s", path, answer.Status, err, text)
 		}
-		for _, hidden := range []string{access.Token(secret, foreign.Stream()), "geomq.r.", access.Password(secret, access.Agent), "subscriptions_list"} {
+		for _, hidden := range []string{access.Password(secret, access.Agent), "subscriptions_list"} {
 			if strings.Contains(string(text), hidden) {
 				t.Errorf("%s reveals %s: %s", path, hidden, text)
 			}

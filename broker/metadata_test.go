@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit/must"
@@ -52,7 +52,7 @@ func TestAcceptedGapsPersist(t *testing.T) {
 	if gaps, err := l.Gaps(deadline(t)); err != nil || len(gaps) > 0 {
 		t.Fatalf("got %v, %v", gaps, err)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 50))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 50))
 	want := geo.Ranges{{First: 5, Last: 9}, {First: 40, Last: 40}}
 	if err := l.SetGaps(deadline(t), want); err != nil {
 		t.Fatal(err)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -82,9 +82,9 @@ func offsets(first, last geo.Offset) (all []geo.Offset) {
 func TestMissingListsLargeHole(t *testing.T) {
 	t.Parallel()
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	skip(t, l, 10, 300_010)
-	appendAll(t, l, storage.AppenderConfig{Last: 300_010}, makeEntries(300_011, 300_020))
+	appendAll(t, l, logstore.AppenderConfig{Last: 300_010}, makeEntries(300_011, 300_020))
 	missing, err := l.Missing(deadline(t), geo.Range{First: 5, Last: 1 << 50})
 	if err != nil || fmt.Sprint(missing) != "[11…300010]" {
 		t.Fatalf("got %v, %v", missing, err)

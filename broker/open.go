@@ -10,16 +10,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/access"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
-// OpenOrigin creates or adopts the stream of a log that this region writes. An existing stream keeps its queue
-// assignment (see Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If
-// anything else differs, nothing is changed and a *ConflictError lists the differences. Several servers of a cluster
-// may call it concurrently.
+// OpenOrigin opens a log that this region writes, and creates it if necessary. An existing log keeps its queue assignment (see
+// Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If it is not an origin, nothing is
+// changed, and the error is a *jsapi.ConflictError. Several brokers of a cluster may call it concurrently.
 func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*CommitLog, error) {
 	if cfg.MaxMsgSize <= 0 {
 		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-streams.Reserve, 1<<30))
@@ -28,22 +27,22 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 	want := func(cfg streams.LogConfig, fenced bool) server.StreamConfig {
 		s := streams.OfOrigin(cfg, b.cfg.Secret)
 		if fenced {
-			s = streams.Fence(s, cfg.ID, b.cfg.Secret)
+			s = streams.Fence(s)
 		}
 		return s
 	}
 	if err := b.claim(ctx, cfg.ID, cfg.Topics); err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
-	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo, _ *server.StreamConfig) (server.StreamConfig, bool, []string) {
+	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo) (server.StreamConfig, []string) {
 		if have.Config.Metadata[jsapi.MetaRole] == string(streams.Origin) {
 			var err error
 			if cfg.Spread, err = streams.SpreadOf(&have.Config); err != nil {
-				return server.StreamConfig{}, false, []string{err.Error()}
+				return server.StreamConfig{}, []string{err.Error()}
 			}
 		}
 		wanted := want(cfg.Keeping(&have.Config), cfg.Fenced)
-		return streams.AdoptOrigin(have, &wanted, b.cfg.Secret)
+		return streams.Updated(have, &wanted)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
@@ -51,7 +50,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 	return log, nil
 }
 
-// HasLimits reports whether the stream of an origin has the retention and topics of cfg. One that does not exist yet will have them.
+// HasLimits reports whether an origin has the retention and topics of cfg. One that does not exist yet will have them.
 func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, error) {
 	info, err := b.info(ctx, cfg.ID)
 	if errors.Is(err, ErrNoLog) {
@@ -63,8 +62,8 @@ func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, er
 	return cfg.Applied(&info.Config), nil
 }
 
-// claim reserves topics for a log. It fails if a client's stream captures any of them, because JetStream would reject a
-// single-queue log, and a log with several queues would divert that stream's messages.
+// claim reserves topics for a log. It fails if a client's stream captures any of them, because both would store
+// their messages, or a log with several queues would divert them.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Reserve(topics)
 	if info, err := b.store.Info(ctx, id); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
@@ -79,10 +78,11 @@ func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic
 }
 
 // OpenReplica opens the replica of another region's log, creating it with the first offset cfg.First if necessary. It
-// returns a *ConflictError if a stream of that name is not such a replica.
+// returns a *ConflictError if the log is not a replica.
 func (b *Broker) OpenReplica(ctx context.Context, cfg streams.ReplicaConfig) (*CommitLog, error) {
-	log, err := b.open(ctx, cfg.ID, streams.OfReplica(cfg, b.cfg.Secret), func(have *server.StreamInfo, want *server.StreamConfig) (server.StreamConfig, bool, []string) {
-		return streams.AdoptReplica(have, want, b.cfg.Secret, b.cfg.clustered())
+	want := streams.OfReplica(cfg)
+	log, err := b.open(ctx, cfg.ID, want, func(have *server.StreamInfo) (server.StreamConfig, []string) {
+		return streams.Updated(have, &want)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as replica: %w", cfg.ID, err)
@@ -90,19 +90,18 @@ func (b *Broker) OpenReplica(ctx context.Context, cfg streams.ReplicaConfig) (*C
 	return log, nil
 }
 
-// adoption compares an existing stream with the wanted log. It returns the updated configuration, or the conflicts that
-// prevent adoption.
-type adoption func(have *server.StreamInfo, want *server.StreamConfig) (next server.StreamConfig, differs bool, found []string)
+// updater returns the next definition of an existing log, or the conflicts that prevent opening it.
+type updater func(have *server.StreamInfo) (next server.StreamConfig, conflicts []string)
 
-// open retries because other brokers may create the stream concurrently, and because a cluster rejects requests while
+// open retries because other brokers may create the log concurrently, and because a cluster rejects requests while
 // it starts.
-func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
+func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, update updater) (*CommitLog, error) {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	var log *CommitLog
 	err := jsapi.Retry(ctx, func() (err error) {
-		log, err = b.tryOpen(ctx, id, want, compare)
-		// A broker that has not created its copy of a new stream yet denies that the stream exists.
+		log, err = b.tryOpen(ctx, id, want, update)
+		// A broker that has not created its copy of a new log yet denies that the log exists.
 		if b.cfg.clustered() && (errors.Is(err, ErrNoLog) || jsapi.HasCode(err, jsapi.CodeStreamNotFound)) {
 			return jsapi.ErrNotYet
 		}
@@ -111,25 +110,25 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	return log, err
 }
 
-func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
-	if err := b.define(ctx, id, want, compare); err != nil {
+func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, update updater) (*CommitLog, error) {
+	if err := b.define(ctx, id, want, update); err != nil {
 		return nil, err
 	}
 	return b.Lookup(ctx, id)
 }
 
-// define creates a log in the storage engine, or updates its definition.
-func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) error {
+// define creates a log, or updates its definition.
+func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.StreamConfig, update updater) error {
 	defer b.configs.Lock(want.Name)()
 	_, err := b.store.Info(ctx, id)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		err = b.store.Create(ctx, id, b.initial(want))
+		err = b.store.Create(ctx, id, initial(want))
 	}
 	if err != nil {
 		return err
 	}
 	return b.store.Change(ctx, id, func(have *server.StreamInfo) (server.StreamConfig, error) {
-		next, _, found := compare(have, &want)
+		next, found := update(have)
 		if len(found) > 0 {
 			return next, &jsapi.ConflictError{Stream: want.Name, Differences: found}
 		}
@@ -137,10 +136,10 @@ func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.Strea
 	})
 }
 
-// initial returns the configuration of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
-func (b *Broker) initial(want server.StreamConfig) server.StreamConfig {
-	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
-		return streams.Fence(want, id, b.cfg.Secret)
+// initial returns the definition of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
+func initial(want server.StreamConfig) server.StreamConfig {
+	if want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
+		return streams.Fence(want)
 	}
 	return want
 }
@@ -205,10 +204,13 @@ func lookupError(id geo.CommitLog, err error) error {
 // token returns the secret part of a stream's ingest subject.
 func (b *Broker) token(stream string) string { return access.Token(b.cfg.Secret, stream) }
 
+// journalReserve is the part of max_payload that a record leaves free for the headers with which 0.5.0 restores it.
+const journalReserve = 256
+
 // OpenJournal opens a journal, creating it if necessary. During an election it waits until ctx is cancelled.
-func (b *Broker) OpenJournal(ctx context.Context, cfg storage.JournalConfig) (journal Journal, err error) {
-	err = b.api.Await(ctx, "journal "+cfg.Name, func() (err error) {
-		journal, err = b.store.OpenJournal(ctx, cfg.Name, int(b.cfg.MaxPayload)-storage.JournalReserve)
+func (b *Broker) OpenJournal(ctx context.Context, name string) (journal *logstore.Journal, err error) {
+	err = b.api.Await(ctx, "journal "+name, func() (err error) {
+		journal, err = b.store.OpenJournal(ctx, name, int(b.cfg.MaxPayload)-journalReserve)
 		return err
 	})
 	return journal, err

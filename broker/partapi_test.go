@@ -18,8 +18,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -97,7 +97,7 @@ func newPartOracle(t *testing.T, replica bool) *partOracle {
 		}
 	}
 	if replica {
-		appendAll(t, openReplica(t, o.broker, 1), storage.AppenderConfig{}, entries)
+		appendAll(t, openReplica(t, o.broker, 1), logstore.AppenderConfig{}, entries)
 	} else {
 		produce(t, openOrigin(t, o.broker), entries)
 	}

@@ -4,17 +4,18 @@ import (
 	"errors"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
 func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 50))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 50))
 	sameEntries(t, readTo(t, l, 31, 50), makeEntries(31, 50))
 	for _, from := range []geo.Offset{0, 52} {
-		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, storage.ErrBeyondEnd) {
+		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, logstore.ErrBeyondEnd) {
 			t.Errorf("read from %d: %v", from, err)
 		}
 	}
@@ -23,7 +24,7 @@ func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tail.Close()
-	appendAll(t, l, storage.AppenderConfig{Last: 50}, makeEntries(51, 51))
+	appendAll(t, l, logstore.AppenderConfig{Last: 50}, makeEntries(51, 51))
 	if got, err := tail.Next(deadline(t)); err != nil || len(got) != 1 || got[0].Offset != 51 {
 		t.Fatalf("got %d entries, %v", len(got), err)
 	}
@@ -37,7 +38,7 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 	}
 	defer r.Close()
 	b.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, logreader.ErrReader) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -49,7 +50,7 @@ func TestReaderFollowsAnAppender(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer r.Close()
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,15 +6,15 @@ import (
 	"path/filepath"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/geo"
 )
 
-func removalJournal(t *testing.T, b *Broker) Journal {
+func removalJournal(t *testing.T, b *Broker) *logstore.Journal {
 	t.Helper()
-	j, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: "DELETIONS-" + orders.Stream()})
+	j, err := b.OpenJournal(deadline(t), "DELETIONS-"+orders.Stream())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +34,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
 			t.Fatalf("round %d: an old seal is back: %t, %v", round, ok, err)
 		}
-		appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
+		appendAll(t, l, logstore.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
 		if err := errors.Join(l.PutSeal(deadline(t), sealOf(0)), b.Remove(deadline(t), orders)); err != nil {
 			t.Fatal(err)
 		}
@@ -50,7 +50,7 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		t.Fatal("a second removal failed:", err)
 	}
 	l := openReplica(t, b, first)
-	appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+4))
+	appendAll(t, l, logstore.AppenderConfig{Last: first - 1}, makeEntries(first, first+4))
 	b.Close()
 	l = openReplica(t, openBroker(t, cfg), 1)
 	sameExtent(t, l, first, first+4, 5)

@@ -9,7 +9,8 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/storetest"
 	"geomq/geo"
@@ -20,7 +21,7 @@ import (
 )
 
 // replayed opens a Reader, and closes it when the test ends.
-func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Reader {
+func replayed(t testing.TB, l *CommitLog, from geo.Offset) *logreader.Reader {
 	t.Helper()
 	r, err := l.Read(deadline(t), from, 1<<20)
 	if err != nil {
@@ -31,7 +32,7 @@ func replayed(t testing.TB, l *CommitLog, from geo.Offset) *storage.Reader {
 }
 
 // upTo returns copies of the entries up to an offset.
-func upTo(t testing.TB, r *storage.Reader, to geo.Offset) []entry.Entry {
+func upTo(t testing.TB, r *logreader.Reader, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
 	for len(got) == 0 || got[len(got)-1].Offset < to {
@@ -58,7 +59,7 @@ func TestReaderReturnsEveryKindOfEntry(t *testing.T) {
 	all := strangeEntries(500_000)
 	n := geo.Offset(len(all))
 	all = append(all, makeEntries(n+1, n+6000)...)
-	appendAll(t, l, storage.AppenderConfig{}, all)
+	appendAll(t, l, logstore.AppenderConfig{}, all)
 	skipTo(t, l, n+6000, n+7000)
 	if err := l.DeleteEntries(deadline(t), []geo.Offset{2, n + 100, n + 6000}); err != nil {
 		t.Fatal(err)
@@ -67,16 +68,16 @@ func TestReaderReturnsEveryKindOfEntry(t *testing.T) {
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 10)
 	live := makeEntries(n+7001, n+7010)
-	appendAll(t, l, storage.AppenderConfig{Last: n + 7000}, live)
+	appendAll(t, l, logstore.AppenderConfig{Last: n + 7000}, live)
 	got = append(got, upTo(t, r, n+7010)...)
 	sameEntries(t, got, append(want, live...))
-	appendAll(t, l, storage.AppenderConfig{Last: n + 7010}, makeEntries(n+7011, n+7011))
+	appendAll(t, l, logstore.AppenderConfig{Last: n + 7010}, makeEntries(n+7011, n+7011))
 	sameEntries(t, upTo(t, r, n+7011), makeEntries(n+7011, n+7011))
 }
 
 func skipTo(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: last})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -107,7 +108,7 @@ func TestReaderDuringCompaction(t *testing.T) {
 	for i := range all {
 		all[i].Body = bytes.Repeat(all[i].Body, 200)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, all)
+	appendAll(t, l, logstore.AppenderConfig{}, all)
 	r := replayed(t, l, 1)
 	got := upTo(t, r, 1)
 	var deleted []geo.Offset
@@ -139,13 +140,13 @@ func TestReaderFailsWhenLogIsGone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			b := openBroker(t, testConfig(t, "eu-west"))
 			l := openReplica(t, b, 1)
-			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 6000))
+			appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 6000))
 			r := replayed(t, l, 1)
 			upTo(t, r, 1)
 			if err := end(b); err != nil {
 				t.Fatal(err)
 			}
-			if entries, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+			if entries, err := r.Next(deadline(t)); !errors.Is(err, logreader.ErrReader) {
 				t.Errorf("%d entries, %v", len(entries), err)
 			}
 		})
@@ -162,7 +163,7 @@ func TestReaderSkipsCorruptEntry(t *testing.T) {
 	for i := range all {
 		all[i].Body = bytes.Repeat(all[i].Body, 400)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, all)
+	appendAll(t, l, logstore.AppenderConfig{}, all)
 	b.Close()
 	lost := geo.OffsetsOf(geo.Ranges{storetest.Corrupt(t, cfg.Data, orders, 500)})
 	l = must.Get(openBroker(t, cfg).Lookup(deadline(t), orders))(t)
@@ -171,7 +172,7 @@ func TestReaderSkipsCorruptEntry(t *testing.T) {
 
 func TestReaderClose(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 6000))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 6000))
 	for _, read := range []geo.Offset{1, 6000} {
 		r := replayed(t, l, 1)
 		upTo(t, r, read)

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/wire"
 	"geomq/geo"
@@ -80,7 +81,7 @@ func TestRestoredEntriesReadUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := makeEntries(21, 1500) // the holder died before it had sent everything
-	appendAll(t, l, storage.AppenderConfig{Last: 20}, restored)
+	appendAll(t, l, logstore.AppenderConfig{Last: 20}, restored)
 	if err := l.Unfence(deadline(t), topics); err != nil {
 		t.Fatal(err)
 	}
@@ -114,7 +115,7 @@ func clones(entries []entry.Entry) []entry.Entry {
 	return all
 }
 
-func readRest(t *testing.T, r *storage.Reader, to geo.Offset) []entry.Entry {
+func readRest(t *testing.T, r *logreader.Reader, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
 	for len(got) == 0 || got[len(got)-1].Offset < to {
@@ -139,14 +140,14 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 500); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 100))
 	b.Close()
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	if err := l.BeginRestore(deadline(t), 200); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 100}, makeEntries(101, 150))
+	appendAll(t, l, logstore.AppenderConfig{Last: 100}, makeEntries(101, 150))
 	skip(t, l, 150, 10_150)
 	for range 2 {
 		if err := l.EndRestore(deadline(t)); err != nil {
@@ -167,7 +168,7 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 // Only announced offsets may be written.
 func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
-	if _, err := l.Appender(deadline(t), storage.AppenderConfig{}); !errors.Is(err, streams.ErrRole) {
+	if _, err := l.Appender(deadline(t), logstore.AppenderConfig{}); !errors.Is(err, streams.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, streams.ErrRole) {
@@ -179,7 +180,7 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 10); err != nil {
 		t.Fatal(err)
 	}
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -204,7 +205,7 @@ func TestControlRecordOutsideEscapedRangesReadsUnchanged(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 100); err != nil {
 		t.Fatal(err)
 	}
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/wire"
 	"geomq/geo"
@@ -25,7 +25,7 @@ func TestReplicaRoundTrip(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
 	want := makeEntries(1, 3000)
 	var applied []geo.Offset
-	appendAll(t, l, storage.AppenderConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
+	appendAll(t, l, logstore.AppenderConfig{OnApplied: func(o geo.Offset) { applied = append(applied, o) }}, want)
 	sameEntries(t, readTo(t, l, 1, 3000), want)
 	for i := 1; i < len(applied); i++ {
 		if applied[i] <= applied[i-1] {
@@ -84,7 +84,7 @@ func TestReplicaPreservesUnusualMessages(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
 	want := strangeEntries(int(b.MaxPayload()) - streams.Reserve)
-	appendAll(t, l, storage.AppenderConfig{}, want)
+	appendAll(t, l, logstore.AppenderConfig{}, want)
 	sameEntries(t, readTo(t, l, 1, geo.Offset(len(want))), want)
 }
 
@@ -114,7 +114,7 @@ func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 			t.Fatalf("entry %d is %s", i, printable(e))
 		}
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, want)
+	appendAll(t, replica, logstore.AppenderConfig{}, want)
 	sameEntries(t, readTo(t, replica, 1, last), want)
 }
 

@@ -192,7 +192,7 @@ func TestRouterRejectsClosedQueueImmediately(t *testing.T) {
 		t.Error("an open queue:", err)
 	}
 	closed("past the gate", gate.QueueSubject+access.Token(secret, fmt.Sprintf("ORDERS over %s at %s", byCustomer, b.cfg.Name))+".orders.x")
-	inner := streams.QueuesPrefix("ORDERS", byCustomer, secret) + queue.Label() + "." + gate.BothEntrances + "orders.x"
+	inner := streams.QueuesPrefix("ORDERS", byCustomer, secret) + queue.Label() + "." + gate.QueueInfix + "orders.x"
 	if err := c.Publish(inner, nil); err != nil {
 		t.Fatal(err)
 	}

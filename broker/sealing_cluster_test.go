@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -76,7 +76,7 @@ func (c sealCluster) checkIsolation() {
 		c.put(b, sealOf(block))
 		c.put(a, sealOf(block))
 	}
-	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, storage.ErrSealed) {
+	if err := a.PutSeal(ctx, sealOf(0, 7)); !errors.Is(err, logstore.ErrSealed) {
 		c.Errorf("a different seal: %v, want ErrSealed", err)
 	}
 	must.NoError(c, a.TrimSeals(ctx, geo.BlockSize+1))
@@ -107,10 +107,10 @@ func (c sealCluster) checkBackup() {
 	has := func(name string) bool {
 		return slices.ContainsFunc(all, func(s saved.Stream) bool { return s.Name == name })
 	}
-	if !has(storage.SealStream(l.id)) {
+	if !has(logstore.SealStream(l.id)) {
 		c.Fatalf("the backup has the streams %v", all)
 	}
-	stream, err := archives.Stream(ctx, "", storage.SealStream(l.id))
+	stream, err := archives.Stream(ctx, "", logstore.SealStream(l.id))
 	must.NoError(c, err)
 	if stream.Range().Len()-stream.Gaps.Len() != 3 {
 		c.Errorf("three seals have the sequences %v without %v", stream.Range(), stream.Gaps)

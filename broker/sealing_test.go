@@ -5,7 +5,7 @@ import (
 	"reflect"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 )
 
@@ -34,7 +34,7 @@ func TestSealsAreWrittenOnce(t *testing.T) {
 			}
 		}
 	}
-	if err := l.PutSeal(deadline(t), sealOf(5)); !errors.Is(err, storage.ErrSealed) {
+	if err := l.PutSeal(deadline(t), sealOf(5)); !errors.Is(err, logstore.ErrSealed) {
 		t.Fatalf("another seal for block 5: %v", err)
 	}
 	b.Close()

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -19,7 +19,7 @@ import (
 func skip(t testing.TB, l *CommitLog, last, through geo.Offset) {
 	t.Helper()
 	var reported []geo.Offset
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: last, OnApplied: func(o geo.Offset) { reported = append(reported, o) }})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: last, OnApplied: func(o geo.Offset) { reported = append(reported, o) }})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -48,7 +48,7 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 	cfg := testConfig(t, "eu-west")
 	b := openBroker(t, cfg)
 	l := openReplica(t, b, 1)
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -72,19 +72,19 @@ func TestSkippedOffsetsHaveNoEntries(t *testing.T) {
 // Skip fails if the log does not end at the expected offset.
 func TestSkippingIsFenced(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	late, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	late, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer late.Close()
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	if err := late.Skip(deadline(t), 5000); !errors.Is(err, jsapi.ErrFenced) {
 		t.Fatalf("got %v", err)
 	}
 	if end, err := l.Fence(deadline(t)); err != nil || end != 10 {
 		t.Fatalf("the log ends at %d, %v", end, err)
 	}
-	stopped, err := l.Appender(deadline(t), storage.AppenderConfig{Last: 10})
+	stopped, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: 10})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -123,12 +123,12 @@ func skipAndHang(data string) {
 	b, err := Open(ctx, killedConfig(data))
 	for name, c := range killedSteps {
 		var l *CommitLog
-		var a Appender
+		var a *logstore.Appender
 		if err == nil {
 			l, err = b.OpenReplica(ctx, streams.ReplicaConfig{ID: geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}})
 		}
 		if err == nil {
-			a, err = l.Appender(ctx, storage.AppenderConfig{})
+			a, err = l.Appender(ctx, logstore.AppenderConfig{})
 		}
 		if err == nil {
 			err = errors.Join(a.Append(ctx, makeEntries(1, c.entries)), skipTwice(ctx, a, name, c.through))
@@ -143,7 +143,7 @@ func skipAndHang(data string) {
 }
 
 // skipTwice makes two adjacent holes in the log TWICE.
-func skipTwice(ctx context.Context, a Appender, name geo.LogName, through geo.Offset) error {
+func skipTwice(ctx context.Context, a *logstore.Appender, name geo.LogName, through geo.Offset) error {
 	if name != "TWICE" {
 		return a.Skip(ctx, through)
 	}
@@ -201,7 +201,7 @@ func BenchmarkSkip(b *testing.B) {
 		b.Run(name, func(b *testing.B) {
 			for range b.N {
 				l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
-				appendAll(b, l, storage.AppenderConfig{}, makeEntries(1, 10))
+				appendAll(b, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 				begin := time.Now()
 				skip(b, l, 10, 10+n)
 				b.ReportMetric(time.Since(begin).Seconds(), "s/skip")

@@ -3,7 +3,7 @@ package broker
 import (
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 )
 
@@ -27,12 +27,12 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 			cfg.SyncAlways = true
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
-			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+			appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 			if err := c.before(l); err != nil {
 				t.Fatal(err)
 			}
 			skip(t, l, 10, through)
-			appendAll(t, l, storage.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
+			appendAll(t, l, logstore.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
 			skip(t, l, through+5, through+8)
 			want := append(makeEntries(c.left.First, c.left.Last), makeEntries(through+1, through+5)...)
 			for start := range 2 {
@@ -49,7 +49,7 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 			if e := extentOf(t, l); e.Last != through+8 || e.Entries != uint64(len(want)) {
 				t.Errorf("final extent is %+v", e)
 			}
-			appendAll(t, l, storage.AppenderConfig{Last: through + 8}, makeEntries(through+9, through+9))
+			appendAll(t, l, logstore.AppenderConfig{Last: through + 8}, makeEntries(through+9, through+9))
 			sameEntries(t, readTo(t, l, through+1, through+9), append(makeEntries(through+1, through+5), makeEntries(through+9, through+9)...))
 		})
 	}

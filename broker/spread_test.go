@@ -143,7 +143,7 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	}
 	// Even a client that knows the subject cannot publish to it.
 	for k := range s.Queues {
-		if err := publishes(c, fmt.Sprintf("%s%d.%s%s", prefix, k, gate.BothEntrances, subject)); !errors.Is(err, nats.ErrNoResponders) {
+		if err := publishes(c, fmt.Sprintf("%s%d.%s%s", prefix, k, gate.QueueInfix, subject)); !errors.Is(err, nats.ErrNoResponders) {
 			t.Fatalf("a client published into queue %d: %v", k, err)
 		}
 	}
@@ -156,11 +156,11 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hidden := strings.Replace(strings.TrimSuffix(info.Config.Subjects[0], "orders.>"), string(streams.Entrances[0]), gate.BothEntrances, 1)
+	hidden := strings.TrimSuffix(info.Config.Subjects[0], "orders.>")
 	if !strings.HasPrefix(hidden, "GEOMQ.Q.hidden.") {
 		t.Fatalf("the info reveals %v", info.Config.Subjects)
 	}
-	for _, target := range []string{"orders.created.8", "orders.created", hidden + "orders.created.7", "GEOMQ.Q." + strings.Repeat("0", 32) + ".0." + gate.BothEntrances + "orders.x"} {
+	for _, target := range []string{"orders.created.8", "orders.created", hidden + "orders.created.7", "GEOMQ.Q." + strings.Repeat("0", 32) + ".0." + gate.QueueInfix + "orders.x"} {
 		for _, question := range []string{"$JS.API.DIRECT.GET." + stream + "." + subject, "$JS.API.STREAM.INFO." + stream} {
 			if err := c.PublishRequest(question, target, nil); err != nil {
 				t.Fatal(err)

@@ -8,7 +8,6 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
@@ -29,9 +28,6 @@ func storeConfig(b *Broker) logstore.Config {
 		cfg.Stalled = b.cfg.Stalled
 		cfg.HasInterest = b.hasInterest
 		cfg.Elected = b.elected
-		cfg.Fence = func(id geo.CommitLog, c server.StreamConfig) server.StreamConfig {
-			return streams.Fence(c, id, b.cfg.Secret)
-		}
 	}
 	return cfg
 }
@@ -79,11 +75,8 @@ func (p producers) Policy(id geo.CommitLog, replicated bool) (policy publish.Par
 	if cfg.PublishLatency != nil {
 		policy.Latency = cfg.PublishLatency(id)
 	}
-	if cfg.Confirmer == nil {
-		return policy
-	}
-	if c := cfg.Confirmer(id); c != nil {
-		policy.Confirmer = confirmer{c}
+	if cfg.Confirmer != nil {
+		policy.Confirmer = cfg.Confirmer(id)
 	}
 	return policy
 }
@@ -93,7 +86,7 @@ func (p producers) CheckPublish(id geo.CommitLog, subject string, header func(st
 	if !p.b.hasVirtual.Load() { // a starting broker of a cluster can already lead a log
 		return publish.Verdict{}
 	}
-	return publish.Verdict(p.b.virtual.CheckPublish(id, subject, header))
+	return p.b.virtual.CheckPublish(id, subject, header)
 }
 
 func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
@@ -103,7 +96,7 @@ func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
 // reservation implements publish.Reservation with Config.Reserved.
 type reservation struct {
 	id       geo.CommitLog
-	reserved storage.Reserved
+	reserved func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{})
 }
 
 func (r reservation) Covers(last geo.Offset) bool {
@@ -115,10 +108,3 @@ func (r reservation) Covers(last geo.Offset) bool {
 type ceiling func() geo.Offset
 
 func (c ceiling) Covers(last geo.Offset) bool { return last <= c() }
-
-// confirmer implements publish.Confirmer.
-type confirmer struct{ storage.Confirmer }
-
-func (c confirmer) Hold(ack publish.HeldAck) bool {
-	return c.Confirmer.Hold(storage.HeldAckOf(ack.Offset, ack))
-}

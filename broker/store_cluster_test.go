@@ -15,7 +15,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -141,7 +140,7 @@ func TestClusterServesAfterDisksAreWiped(t *testing.T) {
 	}
 	c.wantClosed()
 	must.Get(l.Fence(deadline(t)))(t)
-	if err := l.Unfence(deadline(t), ordersTopics); !errors.Is(err, storage.ErrDoubt) {
+	if err := l.Unfence(deadline(t), ordersTopics); !errors.Is(err, ErrDoubt) {
 		t.Errorf("Unfence before the recovery: %v", err)
 	}
 	must.NoError(t, l.Trust(deadline(t)))
@@ -224,7 +223,7 @@ func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
 	c := newStoreCluster(t)
 	l := must.Get(c.brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, Replicas: 3}))(t)
 	all := makeEntries(1, 3000)
-	appendAll(t, l, storage.AppenderConfig{}, all)
+	appendAll(t, l, logstore.AppenderConfig{}, all)
 	await(t, func() bool { return c.brokers[2].OwnCopies()[orders].Last == 3000 })
 	c.restart(func(cfg *Config) {
 		files := must.Get(filepath.Glob(filepath.Join(logstore.Dir(cfg.Data), "r3-*", "parts", "1", "*")))(t)

@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -17,14 +17,14 @@ type refuser struct{}
 
 func (refuser) Enabled() bool             { return true }
 func (refuser) Refusal() []byte           { return []byte(`{"error":{"code":503,"err_code":1}}`) }
-func (refuser) Hold(storage.HeldAck) bool { return true }
+func (refuser) Hold(publish.HeldAck) bool { return true }
 
 // Only the first broker opens the log, like a cluster whose other nodes are still starting.
 func TestLeaderThatHasNotOpenedALogUsesItsConfirmer(t *testing.T) {
 	t.Parallel()
 	cfgs := clusterConfigs(t)
 	for i := range cfgs {
-		cfgs[i].Confirmer = func(geo.CommitLog) storage.Confirmer { return refuser{} }
+		cfgs[i].Confirmer = func(geo.CommitLog) publish.Confirmer { return refuser{} }
 	}
 	brokers := openBrokers(t, cfgs)
 	if _, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {

@@ -3,14 +3,7 @@ package broker
 import (
 	"context"
 
-	"geomq/broker/log/logstore"
 	"geomq/geo"
-)
-
-// These remain until the node has stopped using them.
-type (
-	Appender = *logstore.Appender
-	Journal  = *logstore.Journal
 )
 
 func (l *CommitLog) RecallIDs(context.Context) error                { return nil }

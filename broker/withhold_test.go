@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/log/gate"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -17,7 +17,7 @@ import (
 func TestClientsCannotReadWithheldStream(t *testing.T) {
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	nc := connect(t, b)
 	plain, err := testkit.JetStream(nc)
 	if err != nil {

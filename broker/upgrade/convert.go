@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade/patches"
 	"geomq/geo"
@@ -308,7 +307,7 @@ func (c *conversion) readSharedSeals(ctx context.Context, p *plan) (map[string][
 		if err != nil {
 			return nil, err
 		}
-		seal, err := storage.DecodeSeal(m.Body)
+		seal, err := logstore.DecodeSeal(m.Body)
 		tokens := strings.Split(string(m.Subject), ".") // geomq.seal.LOG.BLOCK
 		if err != nil || len(tokens) != 4 {
 			continue

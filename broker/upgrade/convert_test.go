@@ -28,7 +28,6 @@ import (
 	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -162,12 +161,12 @@ func TestConversionKeepsLogsSealsAndJournals(t *testing.T) {
 	go fmt.Fprintf(conn, "CONNECT {\"headers\":true}\r\nHPUB orders.b %d %d\r\n%s%s\r\n", len(header), len(header)+len(restored.Data), header, restored.Data)
 	go io.Copy(io.Discard, conn)
 	must.WaitFor(t, time.Minute, "the escaped entry", func() bool { return must.Get(b.orders.Info(ctx))(t).State.LastSeq == 2 })
-	b.publish(storage.Filler(orders), "")
+	b.publish(logstore.FillerPrefix+orders.Queue.Label(), "")
 	b.publish("orders.c", "fourth", "deleted")
 	must.NoError(t, b.orders.DeleteMsg(ctx, 5))
 	seal := geo.Seal{Block: 7, Digest: [16]byte{1}}
-	b.create(storage.SealStream(orders), "seals", "geomq.seal.*")
-	b.publish(storage.SealSubject("", seal.Block), string(storage.EncodeSeal(seal)))
+	b.create(logstore.SealStream(orders), "seals", "geomq.seal.*")
+	b.publish(logstore.SealSubject(seal.Block), string(logstore.EncodeSeal(seal)))
 	journal := b.create("GEOMQ-QUEUES", "journal", "geomq.j.*")
 	for _, key := range []string{"a", "b", "c"} {
 		b.publish("geomq.j."+key, key)

@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
 	"geomq/internal/sys"
 )
@@ -117,7 +116,7 @@ func (r *rounds) hasCommitted() bool { return r.allHave(prepared) }
 
 func (r *rounds) allHave(s step) bool { return len(r.current.finished[s]) >= max(r.cfg.Brokers, 1) }
 
-func (r *rounds) apply(stored storage.Record) error {
+func (r *rounds) apply(stored logstore.Record) error {
 	var next record
 	if err := json.Unmarshal(stored.Data, &next); err != nil {
 		return fmt.Errorf("record %d of the conversion: %w", stored.Seq, err)

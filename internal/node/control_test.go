@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -214,7 +214,7 @@ func (w *deployment) replace(region geo.Region, id geo.CommitLog, held []entry.E
 // forge writes entries into a replica that its origin never had.
 func (w *deployment) forge(log *broker.CommitLog, forged []entry.Entry) {
 	w.t.Helper()
-	a, err := log.Appender(w.t.Context(), storage.AppenderConfig{Last: forged[0].Offset - 1})
+	a, err := log.Appender(w.t.Context(), logstore.AppenderConfig{Last: forged[0].Offset - 1})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -239,7 +239,7 @@ func TestSparseControlLogIsReadQuickly(t *testing.T) {
 	if raceEnabled {
 		holes = 10_000
 	}
-	a, err := log.Appender(t.Context(), storage.AppenderConfig{Last: 1})
+	a, err := log.Appender(t.Context(), logstore.AppenderConfig{Last: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -73,7 +73,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if takes := s.CachedInfo().Config.Subjects[0] == "orders.>"; takes != open {
+		if takes := slices.Contains(s.CachedInfo().Config.Subjects, "orders.>"); takes != open {
 			t.Errorf("%s accepts %v", stream, s.CachedInfo().Config.Subjects)
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"geomq/broker/log/pause"
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 )
 
@@ -22,7 +22,7 @@ func (n *Node) newPauseGuard() *pause.Guard {
 }
 
 // confirmer returns what decides when the producers of a log receive their acknowledgements, or nil if it has none in this region.
-func (c *components) confirmer(id geo.CommitLog) storage.Confirmer {
+func (c *components) confirmer(id geo.CommitLog) publish.Confirmer {
 	confirmer := c.confirmations.Confirmer(id)
 	if confirmer == nil {
 		return nil

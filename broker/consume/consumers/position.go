@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"geomq/broker/consume/cursors"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -21,7 +21,7 @@ import (
 func (l *Log) PositionConsumer(ctx context.Context, name string, done group.Position, previous group.Snapshot) (redelivered uint64, err error) {
 	end, err := l.end(ctx)
 	if err == nil && done.Floor() > end {
-		err = fmt.Errorf("%w: it ends at %d, before %d", storage.ErrBeyondEnd, end, done.Floor())
+		err = fmt.Errorf("%w: it ends at %d, before %d", logstore.ErrBeyondEnd, end, done.Floor())
 	}
 	var last geo.Offset
 	if err == nil {

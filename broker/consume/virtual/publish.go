@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 )
 
@@ -15,18 +15,18 @@ import (
 //
 // The server compares these headers with the part alone. A condition that would then appear to hold for the whole log is
 // refused, unless the producer has named the part.
-func (s *Server) CheckPublish(part geo.CommitLog, subject string, header func(name string) string) storage.Verdict {
+func (s *Server) CheckPublish(part geo.CommitLog, subject string, header func(name string) string) publish.Verdict {
 	name := header(server.JSExpectedStream)
 	stream, ok := s.names.stream(string(part.Log))
 	if name != "" {
 		stream, ok = s.names.served(name)
 	}
 	if !ok || stream.Log != part.Log || !stream.Topics.Matches(subject) {
-		return storage.Verdict{}
+		return publish.Verdict{}
 	}
 	condition := s.uncheckableCondition(part, subject, header)
 	if condition == "" {
-		return storage.Verdict{Alias: name}
+		return publish.Verdict{Alias: name}
 	}
 	response := server.JSPubAckResponse{
 		PubAck: &server.PubAck{Stream: stream.Name},
@@ -34,7 +34,7 @@ func (s *Server) CheckPublish(part geo.CommitLog, subject string, header func(na
 			"use a replicated bucket, or check only this region's queue by adding %s: %s", condition, stream.Name, server.JSExpectedStream, part),
 	}
 	refusal, _ := json.Marshal(response) // JetStream's types always marshal
-	return storage.Verdict{Refusal: refusal}
+	return publish.Verdict{Refusal: refusal}
 }
 
 // uncheckableCondition returns the name of a header whose condition depends on other parts than the given one, or "".

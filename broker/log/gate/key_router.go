@@ -36,8 +36,8 @@ type keyRouterConfig struct {
 	Topic  geo.Topic // any one of the log's topics
 	Spread geo.Spread
 	// InPrefix precedes the subjects of incoming messages. An outgoing subject consists of OutPrefix, the queue number,
-	// Entrance and the original subject.
-	InPrefix, OutPrefix, Entrance string
+	// QueueInfix and the original subject.
+	InPrefix, OutPrefix string
 	// ReplyPrefix is where the keyRouter receives the acknowledgements for the clients of teams.
 	ReplyPrefix string
 	Server      func() *server.Server // returns the running server
@@ -226,6 +226,6 @@ func (r *keyRouter) accepts(queue geo.Queue, keyed bool, subject []byte) bool {
 		return false
 	}
 	r.subject = strconv.AppendInt(append(r.subject[:0], r.OutPrefix...), int64(queue), 10)
-	r.subject = append(append(append(r.subject, '.'), r.Entrance...), subject...)
+	r.subject = append(append(append(r.subject, '.'), QueueInfix...), subject...)
 	return r.streams.At(r.subject, r.OutPrefix)
 }

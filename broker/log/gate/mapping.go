@@ -16,7 +16,7 @@ type Mapping struct {
 	Destinations []string
 }
 
-// MappingsOf maps a topic to the queues of s. Each destination consists of prefix, the queue number, BothEntrances and
+// MappingsOf maps a topic to the queues of s. Each destination consists of prefix, the queue number, QueueInfix and
 // the original subject. Messages without a key avoid the queues in away. The sources do not overlap, because the server
 // uses the first match and reorders mappings.
 func MappingsOf(topic geo.Topic, s geo.Spread, prefix string, away ...geo.Queue) []Mapping {
@@ -37,7 +37,7 @@ func MappingsOf(topic geo.Topic, s geo.Spread, prefix string, away ...geo.Queue)
 func mappingTo(source []string, s geo.Spread, prefix string, away []geo.Queue) Mapping {
 	m := Mapping{Source: strings.Join(source, ".")}
 	for _, queue := range queueTokens(source, s, away) {
-		m.Destinations = append(m.Destinations, prefix+queue+"."+BothEntrances+originalSubject(source))
+		m.Destinations = append(m.Destinations, prefix+queue+"."+QueueInfix+originalSubject(source))
 	}
 	return m
 }

@@ -87,7 +87,7 @@ func checkMappings(t *testing.T, topic geo.Topic, s geo.Spread, all []Mapping, s
 	if len(mapped) != 1 {
 		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, mapped)
 	}
-	queue, rest, _ := strings.Cut(strings.TrimPrefix(mapped[0], "Q."), "."+BothEntrances)
+	queue, rest, _ := strings.Cut(strings.TrimPrefix(mapped[0], "Q."), "."+QueueInfix)
 	number, err := strconv.Atoi(queue)
 	if err != nil || number < 0 || number >= s.Queues || rest != subject {
 		t.Fatalf("%s of %s over %s is mapped to %v", subject, topic, s, mapped)

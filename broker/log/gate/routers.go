@@ -37,7 +37,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 		g.routers = append(g.routers, openKeyRouter(g.cfg.Background, keyRouterConfig{
 			Log: log, Topic: topics[0], Spread: s,
 			InPrefix: in, ReplyPrefix: RoutedSubject + "replies." + strings.TrimPrefix(in, QueueSubject),
-			OutPrefix: QueuesPrefix(log, s, g.cfg.Token), Entrance: BothEntrances,
+			OutPrefix: QueuesPrefix(log, s, g.cfg.Token),
 			Server: g.cfg.Server, Account: datadir.AppAccount, Wire: g.cfg.Wire, Logger: g.cfg.Log,
 		}))
 	}

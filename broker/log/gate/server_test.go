@@ -88,7 +88,7 @@ func (s *gatedServer) createStream(name, subject string) {
 // createQueues creates a stream for each queue, with the queue's number as its name.
 func (s *gatedServer) createQueues(spread geo.Spread) {
 	for queue := range geo.Queue(spread.Queues) {
-		s.createStream(queue.Label(), QueuesPrefix("ORDERS", spread, s.cfg.Token)+queue.Label()+"."+BothEntrances+"orders.>")
+		s.createStream(queue.Label(), QueuesPrefix("ORDERS", spread, s.cfg.Token)+queue.Label()+"."+QueueInfix+"orders.>")
 	}
 }
 

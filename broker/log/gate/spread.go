@@ -10,8 +10,8 @@ import (
 	"geomq/geo"
 )
 
-// BothEntrances precedes a message's original subject on its way into a queue. It matches both entrances.
-const BothEntrances = "x.y."
+// QueueInfix precedes a message's original subject on its way into a queue. The streams of external servers capture it.
+const QueueInfix = "x.y."
 
 // QueueSubject is the prefix of the subjects of queues. No stream captures the topics of a log with several queues.
 // Instead the server maps each publish to the subject of its key's queue, whose stream stores it under the original

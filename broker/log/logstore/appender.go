@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
@@ -18,6 +17,14 @@ import (
 
 // maxAppendBytes limits one request, unless it has a single entry.
 const maxAppendBytes = 4 << 20
+
+// AppenderConfig describes an Appender.
+type AppenderConfig struct {
+	// Last is the log's last offset. The first entry gets Last + 1.
+	Last geo.Offset
+	// OnApplied, if not nil, is called with the newest stored offset, in order. It must not block or call the Appender.
+	OnApplied func(geo.Offset)
+}
 
 // Appender writes a replica or a fenced origin. Each request names the offset at which the log must end, so only the next offset can
 // be stored, whoever else writes the log.
@@ -38,7 +45,7 @@ type Appender struct {
 
 // Appender opens an Appender for a replica, or for a fenced origin whose offsets BeginRestore has announced. Unless the log ends at
 // cfg.Last, the first write fails with a *jsapi.FencedError.
-func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg storage.AppenderConfig) (*Appender, error) {
+func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg AppenderConfig) (*Appender, error) {
 	info, err := s.Info(ctx, id)
 	if err != nil {
 		return nil, fmt.Errorf("append to %s: %w", id, err)
@@ -56,7 +63,7 @@ func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg storage.Appe
 }
 
 // Append stores entries, which the caller may reuse after it returns. It writes nothing if their offsets do not continue the log
-// (*storage.SequenceError), or were not announced for a fenced origin (streams.ErrRole). Any other error stops the Appender, and
+// (*SequenceError), or were not announced for a fenced origin (streams.ErrRole). Any other error stops the Appender, and
 // some of the entries may have been stored.
 func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 	a.mu.Lock()
@@ -64,7 +71,7 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 	next := a.Applied() + 1
 	for i := range entries {
 		if want := next + geo.Offset(i); entries[i].Offset != want {
-			return &storage.SequenceError{Stream: a.id.Stream(), Want: want, Got: entries[i].Offset}
+			return &SequenceError{Stream: a.id.Stream(), Want: want, Got: entries[i].Offset}
 		}
 	}
 	if end := next + geo.Offset(len(entries)) - 1; len(entries) > 0 && end > a.through {

@@ -27,7 +27,7 @@ type Roster interface {
 // prepareMember completes the start of a broker of a cluster. That needs its single-copy parts. In a copied directory it needs all
 // shards, because each has to give up its member's ID.
 func (s *Store) prepareMember(ctx context.Context, e *engine.Engine) error {
-	if !s.clustered() {
+	if !s.Clustered() {
 		return nil
 	}
 	for _, status := range e.Shards() {
@@ -54,7 +54,7 @@ func (s *Store) followRoster(ctx context.Context, e *engine.Engine) {
 // Join returns nil once a started Store knows all logs of its cluster, and has the definitions of its single-copy origins. Until
 // then its error is temporary.
 func (s *Store) Join(ctx context.Context) error {
-	if !s.clustered() {
+	if !s.Clustered() {
 		return nil
 	}
 	if err := s.call(ctx, func(_ context.Context, e *engine.Engine) error { return e.CheckDirectory() }); err != nil {

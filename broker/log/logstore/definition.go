@@ -80,7 +80,7 @@ func (s *Store) partConfig(id geo.CommitLog, definition *server.StreamConfig) sh
 // placementOf returns the placement of a new log.
 func (s *Store) placementOf(id geo.CommitLog, definition *server.StreamConfig) engine.Placement {
 	switch {
-	case !s.clustered():
+	case !s.Clustered():
 		return engine.Placement{Copies: 1}
 	case id.Control():
 		return engine.Placement{Copies: engine.Everywhere}

@@ -7,20 +7,19 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
 	"geomq/broker/store/engine"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
-// Entry returns the entry at an offset. The error wraps storage.ErrNoEntry if there is none, or if it is damaged.
+// Entry returns the entry at an offset. The error wraps ErrNoEntry if there is none, or if it is damaged.
 func (s *Store) Entry(ctx context.Context, id geo.CommitLog, offset geo.Offset) (entry.Entry, error) {
 	result, err := s.read(ctx, engine.Query{Part: id, From: offset})
 	if err != nil {
 		return entry.Entry{}, err
 	}
 	if len(result.Entries) == 0 || result.Entries[0].Offset != offset {
-		return entry.Entry{}, fmt.Errorf("read offset %d of %s: %w", offset, id, storage.ErrNoEntry)
+		return entry.Entry{}, fmt.Errorf("read offset %d of %s: %w", offset, id, ErrNoEntry)
 	}
 	return result.Entries[0].Clone(), nil // the caller could otherwise modify the cache, or keep a whole chunk alive
 }

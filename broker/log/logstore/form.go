@@ -7,7 +7,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
@@ -23,6 +22,9 @@ func IsOwn(stream string) bool {
 }
 
 const ownPrefix = "GEOMQ-"
+
+// FillerPrefix begins the subject of a message with which releases up to 0.5.0 occupied the offset of a hole.
+const FillerPrefix = "geomq.hole."
 
 // partOf returns the part that has the messages of one of geomq's streams.
 func partOf(stream string) geo.CommitLog {
@@ -67,7 +69,7 @@ func (f *Form) isLog() bool { return f.role == saved.Origin || f.role == saved.R
 
 // Decode returns the entry of a message, which it aliases. is is false for a filler, which only occupies the offset of a hole.
 func (f *Form) Decode(m *entry.Entry) (e entry.Entry, is bool, err error) {
-	if f.isLog() && bytes.HasPrefix(m.Subject, []byte(storage.FillerPrefix)) {
+	if f.isLog() && bytes.HasPrefix(m.Subject, []byte(FillerPrefix)) {
 		return e, false, nil
 	}
 	e = *m
@@ -78,7 +80,7 @@ func (f *Form) Decode(m *entry.Entry) (e entry.Entry, is bool, err error) {
 		e, err = entry.FromStored(m.Offset, m.Subject, m.Header, m.Body)
 	case f.role == saved.Seals:
 		e.Subject = []byte(sealSubject)
-		_, err = storage.DecodeSeal(m.Body)
+		_, err = DecodeSeal(m.Body)
 	}
 	e.Kept = m.Time
 	return e, true, err
@@ -93,11 +95,11 @@ func (f *Form) encode(e entry.Entry, buffer []byte) (m entry.Entry, _ []byte, _ 
 		m.Header = buffer
 		m.Time = e.Kept // the origin's time is in a header
 	case f.role == saved.Seals:
-		seal, err := storage.DecodeSeal(e.Body)
+		seal, err := DecodeSeal(e.Body)
 		if err != nil {
 			return m, buffer, err
 		}
-		m.Subject = []byte(storage.SealSubject("", seal.Block))
+		m.Subject = []byte(SealSubject(seal.Block))
 	}
 	return m, buffer, nil
 }

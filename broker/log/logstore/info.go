@@ -58,7 +58,7 @@ func (s *Store) infoOf(state *engine.State) (*server.StreamInfo, error) {
 	if state.Unclean && !state.Config.Replica {
 		info.Config.Metadata[streams.DoubtKey] = "shard " + state.Shard
 	}
-	if s.clustered() {
+	if s.Clustered() {
 		info.Cluster = s.clusterInfoOf(state)
 	}
 	return info, nil

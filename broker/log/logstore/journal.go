@@ -11,7 +11,6 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
@@ -40,11 +39,11 @@ type Journal struct {
 
 // OpenJournal opens a journal whose records have at most maxData bytes, and creates it if necessary.
 func (s *Store) OpenJournal(ctx context.Context, name string, maxData int) (*Journal, error) {
-	if err := storage.CheckJournalName(name); err != nil {
+	if err := checkJournalName(name); err != nil {
 		return nil, fmt.Errorf("open journal %q: %w", name, err)
 	}
-	if strings.HasPrefix(storage.JournalStream(name), jsapi.SealsPrefix) {
-		return nil, fmt.Errorf("open journal %s: %w: it is reserved for seals", name, storage.ErrJournalName)
+	if strings.HasPrefix(JournalStream(name), jsapi.SealsPrefix) {
+		return nil, fmt.Errorf("open journal %s: %w: it is reserved for seals", name, ErrJournalName)
 	}
 	j := &Journal{store: s, name: name, id: JournalPart(name), maxData: maxData}
 	if err := s.createPart(ctx, j.id, engine.Placement{Copies: engine.Everywhere}, shard.Config{History: 1}); err != nil {
@@ -60,7 +59,7 @@ func (j *Journal) Name() string { return j.name }
 func (j *Journal) MaxData() int { return j.maxData }
 
 // Put writes a record, and returns its sequence. If the key exists, it returns the existing sequence for the same bytes, and
-// storage.ErrKeyExists for different ones.
+// ErrKeyExists for different ones.
 func (j *Journal) Put(ctx context.Context, key string, data []byte) (uint64, error) {
 	stored, err := j.putOne(ctx, key, data, anySequence)
 	if err != nil {
@@ -82,14 +81,14 @@ func (j *Journal) Append(ctx context.Context, after uint64, key string, data []b
 // anySequence is the wanted sequence of a record that has no condition.
 const anySequence = 0
 
-func (j *Journal) putOne(ctx context.Context, key string, data []byte, wanted uint64) (storage.Record, error) {
+func (j *Journal) putOne(ctx context.Context, key string, data []byte, wanted uint64) (Record, error) {
 	e, err := j.entryOf(key, data)
 	if err != nil {
-		return storage.Record{}, err
+		return Record{}, err
 	}
 	stored, last, err := j.put(ctx, []entry.Entry{e}, wanted)
 	if err != nil {
-		return storage.Record{}, err
+		return Record{}, err
 	}
 	r := stored[0]
 	isSame := r.Seq > 0 && bytes.Equal(r.Data, data)
@@ -97,17 +96,17 @@ func (j *Journal) putOne(ctx context.Context, key string, data []byte, wanted ui
 	case isSame && (wanted == anySequence || r.Seq == wanted):
 		return r, nil
 	case wanted != anySequence && last+1 != wanted:
-		return r, &jsapi.FencedError{Stream: storage.JournalStream(j.name), Offset: geo.Offset(wanted), Last: geo.Offset(last)}
+		return r, &jsapi.FencedError{Stream: JournalStream(j.name), Offset: geo.Offset(wanted), Last: geo.Offset(last)}
 	}
-	return r, fmt.Errorf("%w, number %d", storage.ErrKeyExists, r.Seq)
+	return r, fmt.Errorf("%w, number %d", ErrKeyExists, r.Seq)
 }
 
 // PutAll writes many records, in order. It stops at the first error, and can then be repeated. If a key has a different record, it
 // calls taken with that record and the new bytes, and stops if that returns an error. taken may use the journal. If it is nil, the
-// error is storage.ErrKeyExists. The bytes that records yields must not change until PutAll returns.
-func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(existing storage.Record, data []byte) error) error {
+// error is ErrKeyExists. The bytes that records yields must not change until PutAll returns.
+func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(existing Record, data []byte) error) error {
 	if taken == nil {
-		taken = func(storage.Record, []byte) error { return storage.ErrKeyExists }
+		taken = func(Record, []byte) error { return ErrKeyExists }
 	}
 	if err := j.putAll(ctx, records, taken); err != nil {
 		return fmt.Errorf("write into journal %s: %w", j.name, err)
@@ -115,7 +114,7 @@ func (j *Journal) PutAll(ctx context.Context, records iter.Seq2[string, []byte],
 	return nil
 }
 
-func (j *Journal) putAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(storage.Record, []byte) error) error {
+func (j *Journal) putAll(ctx context.Context, records iter.Seq2[string, []byte], taken func(Record, []byte) error) error {
 	var batch []entry.Entry
 	size := 0
 	for key, data := range records {
@@ -140,7 +139,7 @@ func (j *Journal) putAll(ctx context.Context, records iter.Seq2[string, []byte],
 	return j.putBatch(ctx, batch, taken)
 }
 
-func (j *Journal) putBatch(ctx context.Context, batch []entry.Entry, taken func(storage.Record, []byte) error) error {
+func (j *Journal) putBatch(ctx context.Context, batch []entry.Entry, taken func(Record, []byte) error) error {
 	stored, _, err := j.put(ctx, batch, anySequence)
 	if err != nil {
 		return err
@@ -157,16 +156,16 @@ func (j *Journal) putBatch(ctx context.Context, batch []entry.Entry, taken func(
 }
 
 func (j *Journal) entryOf(key string, data []byte) (entry.Entry, error) {
-	subject, err := storage.RecordSubject(key)
+	subject, err := RecordSubject(key)
 	if err == nil && len(data) > j.maxData {
-		err = fmt.Errorf("%w: it has %d bytes, and the limit is %d", storage.ErrTooLarge, len(data), j.maxData)
+		err = fmt.Errorf("%w: it has %d bytes, and the limit is %d", ErrTooLarge, len(data), j.maxData)
 	}
 	return entry.Entry{Subject: []byte(subject), Body: data}, err
 }
 
 // put appends the entries whose keys have no record, provided that the first would get the wanted sequence. It returns the record
 // of each key afterwards, which is zero if there is none, and the journal's last sequence before.
-func (j *Journal) put(ctx context.Context, entries []entry.Entry, wanted uint64) (stored []storage.Record, last uint64, err error) {
+func (j *Journal) put(ctx context.Context, entries []entry.Entry, wanted uint64) (stored []Record, last uint64, err error) {
 	j.writing.Lock()
 	defer j.writing.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, jsapi.Timeout)
@@ -181,7 +180,7 @@ func (j *Journal) put(ctx context.Context, entries []entry.Entry, wanted uint64)
 	return stored, last, err
 }
 
-func (j *Journal) tryPut(ctx context.Context, entries []entry.Entry, wanted uint64) (stored []storage.Record, last uint64, _ error) {
+func (j *Journal) tryPut(ctx context.Context, entries []entry.Entry, wanted uint64) (stored []Record, last uint64, _ error) {
 	subjects := make([]string, len(entries))
 	for i := range entries {
 		subjects[i] = string(entries[i].Subject)
@@ -197,7 +196,7 @@ func (j *Journal) tryPut(ctx context.Context, entries []entry.Entry, wanted uint
 	r := engine.Request{Part: j.id, IfNext: have.Extent.Last + 1}
 	mayAppend := wanted == anySequence || wanted == uint64(r.IfNext)
 	now := time.Now().UnixNano()
-	stored = make([]storage.Record, len(entries))
+	stored = make([]Record, len(entries))
 	for i, subject := range subjects {
 		e, exists := bySubject[subject]
 		if !exists && !mayAppend {
@@ -218,8 +217,8 @@ func (j *Journal) tryPut(ctx context.Context, entries []entry.Entry, wanted uint
 	return stored, uint64(have.Extent.Last), err
 }
 
-func recordOf(e *entry.Entry) (storage.Record, error) {
-	return storage.RecordFrom(uint64(e.Offset), string(e.Subject), bytes.Clone(e.Body), e.When().UTC())
+func recordOf(e *entry.Entry) (Record, error) {
+	return RecordFrom(uint64(e.Offset), string(e.Subject), bytes.Clone(e.Body), e.When().UTC())
 }
 
 func (j *Journal) read(ctx context.Context, q engine.Query) (engine.Result, error) {
@@ -229,7 +228,7 @@ func (j *Journal) read(ctx context.Context, q engine.Query) (engine.Result, erro
 		result, err = j.store.read(ctx, q)
 	}
 	if errors.Is(err, engine.ErrDamaged) {
-		err = classified{err, storage.ErrJournal}
+		err = classified{err, ErrJournal}
 	}
 	return result, err
 }
@@ -251,8 +250,8 @@ func (j *Journal) Last(ctx context.Context) (uint64, error) {
 }
 
 // RecordOf returns a key's record, and whether it exists.
-func (j *Journal) RecordOf(ctx context.Context, key string) (r storage.Record, exists bool, _ error) {
-	subject, err := storage.RecordSubject(key)
+func (j *Journal) RecordOf(ctx context.Context, key string) (r Record, exists bool, _ error) {
+	subject, err := RecordSubject(key)
 	if err != nil {
 		return r, false, fmt.Errorf("read %.100q in journal %s: %w", key, j.name, err)
 	}
@@ -266,7 +265,7 @@ func (j *Journal) RecordOf(ctx context.Context, key string) (r storage.Record, e
 
 // Each calls each for the records from a sequence on, in order. It covers at least those that were written before the call. An error
 // of each is returned unchanged. During an election it waits for up to a minute.
-func (j *Journal) Each(ctx context.Context, from uint64, each func(storage.Record) error) error {
+func (j *Journal) Each(ctx context.Context, from uint64, each func(Record) error) error {
 	var end geo.Offset
 	for next := geo.Offset(max(from, 1)); end == 0 || next <= end; {
 		page, err := j.readPage(ctx, next)
@@ -302,7 +301,7 @@ func (j *Journal) readPage(ctx context.Context, from geo.Offset) (page engine.Re
 			return j.readPage(ctx, from)
 		}
 		if hole.Corrupt {
-			return page, fmt.Errorf("%w: the records %s of %s are damaged", storage.ErrJournal, hole.Offsets, j.name)
+			return page, fmt.Errorf("%w: the records %s of %s are damaged", ErrJournal, hole.Offsets, j.name)
 		}
 	}
 	return page, err

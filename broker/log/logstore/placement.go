@@ -110,7 +110,7 @@ func (p Placement) tryMoveCopy(ctx context.Context, from, to string) error {
 
 // brokers lists the brokers of the cluster, and is empty for a standalone broker.
 func (s *Store) brokers() []string {
-	if !s.clustered() {
+	if !s.Clustered() {
 		return nil
 	}
 	return s.cfg.Roster.Brokers()

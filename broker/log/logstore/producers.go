@@ -34,7 +34,7 @@ func (p producers) Part(info shard.Info) publish.Part {
 	if !p.store.admitting.Load() {
 		return publish.Part{}
 	}
-	if elected := p.store.cfg.Elected; elected != nil && p.store.clustered() { // the engine asks for all parts in each new term
+	if elected := p.store.cfg.Elected; elected != nil && p.store.Clustered() { // the engine asks for all parts in each new term
 		elected(info.ID)
 	}
 	topics := streams.TopicsOf(definition)

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
@@ -110,7 +109,7 @@ func (s *Store) Discard(ctx context.Context, id geo.CommitLog, offsets geo.Range
 func IsRecords(id geo.CommitLog) bool { return engine.IsAuxiliary(id) }
 
 // JournalPart returns the part of a journal.
-func JournalPart(name string) geo.CommitLog { return engine.Auxiliary(storage.JournalStream(name)) }
+func JournalPart(name string) geo.CommitLog { return engine.Auxiliary(JournalStream(name)) }
 
 // SealsPart returns the part with the seals of a log.
 func SealsPart(log geo.CommitLog) geo.CommitLog { return sealsOf(log) }

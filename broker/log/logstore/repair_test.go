@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/store/engine"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -36,7 +35,7 @@ func TestScrubFindsDamageThatRestoreRemoves(t *testing.T) {
 	t.Parallel()
 	s := startWithReplica(t)
 	entries := sized(time.Now().Add(-time.Hour), 200<<10, 200<<10, 200<<10, 1, 1)
-	must.NoError(t, must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t).Append(t.Context(), entries))
+	must.NoError(t, must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t).Append(t.Context(), entries))
 	restartCorrupted(t, s)
 	files := must.Get(s.Copy(testLog))(t)
 	must.NoError(t, files.Scrub(t.Context(), unlimited{}))
@@ -60,7 +59,7 @@ func TestOnlyReplaceChangesAReadableEntry(t *testing.T) {
 	t.Parallel()
 	s := startWithReplica(t)
 	start := time.Now().Add(-time.Hour)
-	must.NoError(t, must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t).Append(t.Context(), sized(start, 1, 1)))
+	must.NoError(t, must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t).Append(t.Context(), sized(start, 1, 1)))
 	size := func() int { return len(must.Get(s.Entry(t.Context(), testLog, 1))(t).Body) }
 	if must.NoError(t, s.Restore(t.Context(), testLog, sized(start, 2))); size() != 1 {
 		t.Error("Restore has replaced the entry")
@@ -89,7 +88,7 @@ func TestJournalRemembersItsLossUntilRecovered(t *testing.T) {
 	j := must.Get(s.OpenJournal(t.Context(), "NOTES", 100))(t)
 	must.Get(j.Put(t.Context(), "key", []byte("record")))(t)
 	restartCorrupted(t, s)
-	if _, _, err := j.RecordOf(t.Context(), "key"); !errors.Is(err, storage.ErrJournal) {
+	if _, _, err := j.RecordOf(t.Context(), "key"); !errors.Is(err, ErrJournal) {
 		t.Fatalf("a damaged record reads with the error %v", err)
 	}
 	for range 2 {

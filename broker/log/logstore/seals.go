@@ -9,7 +9,6 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/storage"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
 	"geomq/geo"
@@ -26,7 +25,7 @@ type Seals struct {
 // Seals returns the Seals of a log.
 func (s *Store) Seals(log geo.CommitLog) Seals { return Seals{store: s, log: log, id: sealsOf(log)} }
 
-func sealsOf(log geo.CommitLog) geo.CommitLog { return engine.Auxiliary(storage.SealStream(log)) }
+func sealsOf(log geo.CommitLog) geo.CommitLog { return engine.Auxiliary(SealStream(log)) }
 
 // sealSubject is the subject of all seals.
 const sealSubject = "seal"
@@ -75,7 +74,7 @@ func (s Seals) readFrom(ctx context.Context, from geo.Offset, maxBytes int) (sea
 		return nil, err
 	}
 	for _, e := range result.Entries {
-		seal, err := storage.DecodeSeal(e.Body)
+		seal, err := DecodeSeal(e.Body)
 		if err != nil {
 			return nil, err
 		}
@@ -116,7 +115,7 @@ func (s Seals) between(ctx context.Context, first, last geo.Block) (found []stor
 	return found, nil
 }
 
-// PutSeal stores a seal. Blocks must be sealed in ascending order. It is idempotent, and returns storage.ErrSealed if the block has
+// PutSeal stores a seal. Blocks must be sealed in ascending order. It is idempotent, and returns ErrSealed if the block has
 // a different seal.
 func (s Seals) PutSeal(ctx context.Context, seal geo.Seal) error {
 	for {
@@ -140,7 +139,7 @@ func (s Seals) tryPut(ctx context.Context, seal geo.Seal) error {
 	if err != nil {
 		return err
 	}
-	body := storage.EncodeSeal(seal)
+	body := EncodeSeal(seal)
 	if newest == nil || newest.Block < seal.Block {
 		now := time.Now().UnixNano()
 		e := entry.Entry{Offset: extent.Last + 1, Time: now, Kept: now, Subject: []byte(sealSubject), Body: body}
@@ -152,8 +151,8 @@ func (s Seals) tryPut(ctx context.Context, seal geo.Seal) error {
 		return err
 	case len(existing) == 0:
 		return fmt.Errorf("the later block %d has been sealed", newest.Block)
-	case !bytes.Equal(storage.EncodeSeal(existing[0].Seal), body):
-		return storage.ErrSealed
+	case !bytes.Equal(EncodeSeal(existing[0].Seal), body):
+		return ErrSealed
 	}
 	return nil
 }

@@ -23,7 +23,7 @@ import (
 // The gate blocks only a broker's own clients, so every start fences these origins before it accepts a publish. The node unfences
 // each after its recovery.
 //
-// That recovery needs the origin's epochs, and the bound on its offsets (streams.Metadata.Promised). Every change of the definition is
+// That recovery needs the origin's epochs, and the bound on its offsets (broker.CommitLog.Promised). Every change of the definition is
 // therefore also stored in the control shard, and a start restores the definitions that are missing or older.
 
 // definitionsID is the part whose metadata has a savedDefinition for each stream.
@@ -54,7 +54,7 @@ func (s *Store) fenceSingleCopies(ctx context.Context, e *engine.Engine) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 		defer cancel()
-		r := s.define(&info, new(s.cfg.Fence(info.ID, *definition)))
+		r := s.define(&info, new(streams.Fence(*definition)))
 		r.NoWait = true // it has no subscriptions, and the server may not be running yet
 		return e.Do(ctx, r)
 	})
@@ -68,7 +68,7 @@ func (s *Store) fenceSingleCopies(ctx context.Context, e *engine.Engine) error {
 
 // saveDefinition stores the definition of a single-copy origin in the control shard, unless it is there.
 func (s *Store) saveDefinition(ctx context.Context, id geo.CommitLog) error {
-	if !s.clustered() || s.Replicated(id) {
+	if !s.Clustered() || s.Replicated(id) {
 		return nil
 	}
 	have, err := s.read(ctx, engine.Query{Part: id})
@@ -91,7 +91,7 @@ func (s *Store) saveDefinition(ctx context.Context, id geo.CommitLog) error {
 
 // forgetDefinition undoes saveDefinition.
 func (s *Store) forgetDefinition(ctx context.Context, id geo.CommitLog) error {
-	if !s.clustered() {
+	if !s.Clustered() {
 		return nil
 	}
 	return jsapi.IgnoreNoStream(s.do(ctx, engine.Request{Part: definitionsID, Metadata: map[string]string{id.Stream(): ""}}))
@@ -104,7 +104,7 @@ func (s *Store) localDefinitions() map[string]string {
 }
 
 // decodeSaved returns a saved definition, fenced.
-func (s *Store) decodeSaved(id geo.CommitLog, text string) (definition server.StreamConfig, revision uint64, err error) {
+func decodeSaved(id geo.CommitLog, text string) (definition server.StreamConfig, revision uint64, err error) {
 	var saved savedDefinition
 	err = json.Unmarshal([]byte(text), &saved)
 	if err == nil {
@@ -113,7 +113,7 @@ func (s *Store) decodeSaved(id geo.CommitLog, text string) (definition server.St
 	if err != nil {
 		return definition, 0, fmt.Errorf("%w: the saved definition of %s: %w", streams.ErrMetadata, id, err)
 	}
-	return s.cfg.Fence(id, definition), saved.Revision, nil
+	return streams.Fence(definition), saved.Revision, nil
 }
 
 // defineNew returns the request that gives a new part its definition. If the part replaces a lost one, that is the saved definition, at
@@ -127,7 +127,7 @@ func (s *Store) defineNew(ctx context.Context, have *shard.Info, wanted *server.
 	if err != nil || current.Metadata[stream] == "" {
 		return s.define(have, wanted), err
 	}
-	saved, revision, err := s.decodeSaved(have.ID, current.Metadata[stream])
+	saved, revision, err := decodeSaved(have.ID, current.Metadata[stream])
 	if err != nil {
 		return engine.Request{}, err
 	}
@@ -154,7 +154,7 @@ func (s *Store) restoreDefinitions(ctx context.Context) error {
 }
 
 func (s *Store) restoreDefinition(ctx context.Context, id geo.CommitLog, text string) error {
-	saved, revision, err := s.decodeSaved(id, text)
+	saved, revision, err := decodeSaved(id, text)
 	if err != nil || s.Replicated(id) {
 		return err
 	}

@@ -31,10 +31,8 @@ func Dir(data string) string { return filepath.Join(data, "store") }
 // Config configures a Store. See broker.Config for the undocumented fields.
 type Config struct {
 	Name, Cluster, Data string
-	// Roster is nil for a standalone broker. Otherwise it must know the brokers before Start, and Fence is required.
+	// Roster is nil for a standalone broker. Otherwise it must know the brokers before Start.
 	Roster Roster
-	// Fence returns the fenced form of a definition.
-	Fence func(geo.CommitLog, server.StreamConfig) server.StreamConfig
 	// Elected, if set, is called when this broker has begun to lead a log of a cluster, and perhaps again. It must not block.
 	Elected func(geo.CommitLog)
 	// These are as in engine.Config. Copied applies until a Start has succeeded.
@@ -79,7 +77,8 @@ type Store struct {
 // New returns a Store that is stopped.
 func New(cfg Config) *Store { return &Store{cfg: cfg} }
 
-func (s *Store) clustered() bool { return s.cfg.Roster != nil }
+// Clustered reports whether the region has other brokers.
+func (s *Store) Clustered() bool { return s.cfg.Roster != nil }
 
 // Start opens the engine unless it is open. The caller must hold the lock on the data directory. Start reports lasting failures
 // through ctx.
@@ -98,11 +97,11 @@ func (s *Store) Start(ctx context.Context) error {
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
 		Repaired: s.findings.addRepaired, Failed: func(err error) { s.failure.Store(&err) },
 	}
-	if s.clustered() {
+	if s.Clustered() {
 		cfg.Region = s.cfg.Roster.Brokers()
 		cfg.Removed = s.cfg.Roster.Removed
 	}
-	s.admitting.Store(!s.clustered())
+	s.admitting.Store(!s.Clustered())
 	cfg, err := withinDisk(dir, withinBudget(s.cfg.Memory, cfg))
 	if err != nil {
 		return err
@@ -123,7 +122,7 @@ func (s *Store) Start(ctx context.Context) error {
 
 	var tasks sync.WaitGroup
 	tasks.Go(func() { s.enforceRetention(ctx, e) })
-	if s.clustered() {
+	if s.Clustered() {
 		tasks.Go(func() { s.followRoster(ctx, e) })
 		tasks.Go(func() { s.enforcePlacements(ctx, e) })
 	}
@@ -179,7 +178,7 @@ func (s *Store) Replicated(id geo.CommitLog) bool {
 	if e := s.engine.Load(); e != nil {
 		return e.Replicated(id)
 	}
-	return s.clustered()
+	return s.Clustered()
 }
 
 // Term returns the Raft term in which this broker leads a log, which is 0 for a single copy, or false if it does not lead it.

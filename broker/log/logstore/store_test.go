@@ -15,7 +15,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/cursors/statelog"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
@@ -74,7 +73,7 @@ func TestRetentionRemovesNoMoreThanItsLimitsRequire(t *testing.T) {
 	t.Parallel()
 	s := startWithReplica(t)
 	start := time.Now().Add(-time.Hour)
-	a := must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t)
+	a := must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
 	must.NoError(t, a.Append(t.Context(), sized(start, 9000, 69, 69, 69, 69, 69, 69, 69))) // each counts 31 bytes more
 	must.NoError(t, s.Holes(testLog).DeleteEntries(t.Context(), []geo.Offset{4, 5}))
 	store := must.Get(s.Open(testLog))(t)
@@ -103,7 +102,7 @@ func TestRetentionRemovesNoMoreThanItsLimitsRequire(t *testing.T) {
 func TestTrimFailsIfTheLimitsWereRaisedMeanwhile(t *testing.T) {
 	t.Parallel()
 	s := startWithReplica(t)
-	a := must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t)
+	a := must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
 	must.NoError(t, a.Append(t.Context(), sized(time.Now().Add(-time.Hour), 1, 1)))
 	setAge := func(age time.Duration) {
 		must.NoError(t, s.Change(t.Context(), testLog, func(info *server.StreamInfo) (server.StreamConfig, error) {
@@ -146,7 +145,7 @@ func TestSealsMatchAModel(t *testing.T) {
 			must.NoError(t, errors.Join(seals.PutSeal(ctx, seal), seals.PutSeal(ctx, seal)))
 			model = append(model, seal)
 			seal.Digest[1]++
-			if err := seals.PutSeal(ctx, seal); !errors.Is(err, storage.ErrSealed) {
+			if err := seals.PutSeal(ctx, seal); !errors.Is(err, ErrSealed) {
 				t.Fatalf("step %d: another seal of block %d: %v", step, seal.Block, err)
 			}
 		}
@@ -171,7 +170,7 @@ func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
 				switch seq, err := j.Put(t.Context(), fmt.Sprint(key), fmt.Append(nil, w)); {
 				case err == nil:
 					winners[w] = append(winners[w], fmt.Sprintf("%d %d=%d", seq, key, w))
-				case !errors.Is(err, storage.ErrKeyExists):
+				case !errors.Is(err, ErrKeyExists):
 					t.Error(err)
 				}
 			}
@@ -180,7 +179,7 @@ func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
 	writing.Wait()
 	var stored []string
 	j := must.Get(s.OpenJournal(t.Context(), "TEST", 100))(t)
-	must.NoError(t, j.Each(t.Context(), 1, func(r storage.Record) error {
+	must.NoError(t, j.Each(t.Context(), 1, func(r Record) error {
 		stored = append(stored, fmt.Sprintf("%d %s=%s", r.Seq, r.Key, r.Data))
 		return nil
 	}))

@@ -6,28 +6,28 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/geo/jserr"
 )
 
 // Protect returns a Confirmer that passes a log's acknowledgements through the Guard, and then to next, which may be nil.
-func (g *Guard) Protect(log geo.CommitLog, next storage.Confirmer) storage.Confirmer {
+func (g *Guard) Protect(log geo.CommitLog, next publish.Confirmer) publish.Confirmer {
 	return confirmer{guard: g, log: log, next: next}
 }
 
 type confirmer struct {
 	guard *Guard
 	log   geo.CommitLog
-	next  storage.Confirmer
+	next  publish.Confirmer
 }
 
 func (c confirmer) nextEnabled() bool { return c.next != nil && c.next.Enabled() }
 
-// Enabled implements storage.Confirmer.
+// Enabled implements publish.Confirmer.
 func (c confirmer) Enabled() bool { return c.nextEnabled() || c.guard.active() }
 
-// Refusal implements storage.Confirmer.
+// Refusal implements publish.Confirmer.
 func (c confirmer) Refusal() []byte {
 	if c.guard.active() && c.guard.refuses() {
 		return c.errorReply(jserr.Paused, "refuses this attempt, because its node was paused: publish in another region, or retry shortly")
@@ -38,8 +38,8 @@ func (c confirmer) Refusal() []byte {
 	return nil
 }
 
-// Hold implements storage.Confirmer.
-func (c confirmer) Hold(ack storage.HeldAck) bool {
+// Hold implements publish.Confirmer.
+func (c confirmer) Hold(ack publish.HeldAck) bool {
 	if c.guard.active() && c.guard.hold(c.answer(ack)) {
 		return true
 	}
@@ -47,7 +47,7 @@ func (c confirmer) Hold(ack storage.HeldAck) bool {
 }
 
 // answer returns the function that ends the wait of a held acknowledgement.
-func (c confirmer) answer(ack storage.HeldAck) func(failedOver bool) {
+func (c confirmer) answer(ack publish.HeldAck) func(failedOver bool) {
 	return func(failedOver bool) {
 		switch {
 		case failedOver:

@@ -8,7 +8,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -52,12 +51,12 @@ func FormOf(s saved.Stream) (*Form, error) {
 func (f *Form) Entry(m *entry.Entry) (e entry.Entry, is bool, err error) { return f.stored.Decode(m) }
 
 // SealsOf returns the name of the stream that stores a log's seals.
-func SealsOf(log geo.CommitLog) string { return storage.SealStream(log) }
+func SealsOf(log geo.CommitLog) string { return logstore.SealStream(log) }
 
 // Seal decodes a message of a seal stream.
-func Seal(m *entry.Entry) (geo.Seal, error) { return storage.DecodeSeal(m.Body) }
+func Seal(m *entry.Entry) (geo.Seal, error) { return logstore.DecodeSeal(m.Body) }
 
 // Record decodes a message of a journal.
-func Record(m *entry.Entry) (storage.Record, error) {
-	return storage.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, time.Unix(0, m.Time))
+func Record(m *entry.Entry) (logstore.Record, error) {
+	return logstore.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, time.Unix(0, m.Time))
 }

@@ -125,7 +125,7 @@ func (a *Archives) restoreLocal(s saved.Stream, cfg server.StreamConfig, from io
 	return err
 }
 
-// config adapts a saved configuration to this deployment and its secret.
+// config adapts a saved configuration to this deployment.
 func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return cfg, fmt.Errorf("its configuration: %w", err)
@@ -135,9 +135,9 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 		cfg.Replicas = 1
 	}
 	cfg.Storage = server.FileStorage
-	log, isLog := s.Log()
+	_, isLog := s.Log()
 	if !isLog {
-		log, isLog = s.View()
+		_, isLog = s.View()
 	}
 	if isLog {
 		cfg.MaxAge = 0
@@ -146,11 +146,8 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	case s.Role == "", s.Role == saved.Journal, s.Role == saved.Seals:
 	case !isLog:
 		return cfg, fmt.Errorf("it has the unknown role %q: restore it with the release that made the backup", s.Role)
-	case s.Role == saved.Replica:
-		like := streams.OfReplica(streams.ReplicaConfig{ID: log}, a.Secret)
-		cfg.Subjects, cfg.SubjectTransform = like.Subjects, like.SubjectTransform
-	default:
-		cfg = streams.Fence(cfg, log, a.Secret)
+	case s.Role != saved.Replica:
+		cfg = streams.Fence(cfg)
 	}
 	return cfg, nil
 }

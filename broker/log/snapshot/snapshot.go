@@ -7,8 +7,8 @@
 //
 // # Guarantees
 //
-// Messages keep their sequences, timestamps and bytes, and consumers keep their positions. Ingest subjects depend on
-// the deployment's secret, so they are omitted and derived again on restore. An origin is restored fenced, so that
+// Messages keep their sequences, timestamps and bytes, and consumers keep their positions. A log's subjects may depend on
+// the deployment's secret, so they are omitted, and derived again when it is opened. An origin is restored fenced, so that
 // recovery runs before producers write to it.
 //
 // The storage engine's logs, seals and journals appear as the streams in which earlier releases stored them, and cursors as
@@ -62,7 +62,6 @@ type Archives struct {
 	Teams  func() []string
 	// Connect opens a connection as the internal user that is named after a team's account.
 	Connect func(user string) (*nats.Conn, error)
-	Secret  []byte
 	// Cursors returns the cursors of a log.
 	Cursors func(ctx context.Context, stream string) ([]server.SnapshotConsumerState, error)
 	// Store has geomq's own streams.

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -127,22 +127,3 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	}
 }
 
-// Each broker of a cluster transforms the subject of a record when it stores it, and learns of a stream's update on its own
-// schedule. If a restored journal needed an update, a slow broker would store the first records under a wrong key.
-func TestRestoredJournalNeedsNoUpdate(t *testing.T) {
-	t.Skip("only JetStream's store transforms subjects")
-	t.Parallel()
-	from, to := open(t, "one"), open(t, "another")
-	cfg := storage.JournalConfig{Name: "QUEUES"}
-	name := storage.JournalStream(cfg.Name)
-	must.Get(from.OpenJournal(t.Context(), cfg))(t)
-	whole := must.Get(from.Archives().Stream(t.Context(), "", name))(t)
-	must.NoError(t, to.Archives().Restore(t.Context(), whole, messages(t.Context(), from, whole)))
-
-	restored := must.Get(to.Archives().API.StreamInfo(t.Context(), name))(t).Config
-	must.Get(to.OpenJournal(t.Context(), cfg))(t)
-	opened := must.Get(to.Archives().API.StreamInfo(t.Context(), name))(t).Config
-	if !reflect.DeepEqual(restored.SubjectTransform, opened.SubjectTransform) {
-		t.Errorf("opening the journal changed its transform from %v to %v", restored.SubjectTransform, opened.SubjectTransform)
-	}
-}

@@ -40,7 +40,7 @@ type LogConfig struct {
 	MaxEntries int64
 	// Replicas is the number of copies inside the cluster; default 1.
 	Replicas int
-	// Home pins a single copy to a broker of the cluster. If it is empty, the server chooses. It applies only to a new
+	// Home pins a single copy to a broker of the cluster. If it is empty, the storage engine chooses. It applies only to a new
 	// log (see CommitLog.Move), and such a queue starts fenced.
 	Home string
 	// DedupeWindow is how long duplicate message IDs are detected. The default is 2 minutes, and it is capped at

@@ -1,18 +1,11 @@
-// Package streams computes the stream configuration of a CommitLog: an open origin, a fenced origin, or a replica.
+// Package streams computes the definition of a CommitLog: an open origin, a fenced origin, or a replica.
 //
 //	want := streams.OfOrigin(cfg, secret)
-//	next, differs, found := streams.AdoptOrigin(have, &want, secret) // for an existing stream
-//	next = streams.Fence(next, id, secret)
+//	next, conflicts := streams.Updated(have, &want) // for an existing log
+//	next = streams.Fence(next)
 //
-// These functions are pure. The caller applies the result to the server and makes it durable.
+// A definition has the form of a JetStream stream's configuration, because clients and backups see it in that form. Its metadata
+// has the log's role and state, such as its epochs and accepted gaps. A value that cannot be parsed results in ErrMetadata.
 //
-// Each broker applies a stream's subject transform when a message reaches its own copy. The transform must therefore
-// give the same result with and without the fence, or the copies would diverge silently. Retention by size and count
-// pauses while a log is fenced.
-//
-// # Metadata
-//
-// [Metadata] stores a log's offset bounds, accepted gaps and retirement in the stream's configuration, which every
-// broker of a cluster knows. A change is durable when its call returns. After an error either value may be in effect,
-// and the call can be retried. A value that cannot be parsed results in ErrMetadata.
+// All functions are pure. Package logstore stores and enforces their results.
 package streams

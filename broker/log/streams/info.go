@@ -38,7 +38,7 @@ func TopicsOf(c *server.StreamConfig) (topics []geo.Topic) {
 	return topics
 }
 
-// Escaped returns the offsets of an origin that are stored as in a replica, because they were or will be restored.
+// Escaped returns the offsets of an origin that a backup escapes as in a replica, because they were or will be restored.
 func Escaped(c *server.StreamConfig) (geo.Ranges, error) {
 	return ParseRanges(c.Metadata[EscapedKey])
 }

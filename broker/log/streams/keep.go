@@ -33,15 +33,7 @@ func (c LogConfig) Keeping(have *server.StreamConfig) LogConfig {
 	return c
 }
 
-// KeepsMore reports whether one of an origin's limits is higher now than before.
-func KeepsMore(now, before *server.StreamConfig) bool {
-	a, b := Unfence(*now), Unfence(*before)
-	return isHigher(a.MaxAge, b.MaxAge) || isHigher(a.MaxBytes, b.MaxBytes) || isHigher(a.MaxMsgs, b.MaxMsgs)
-}
 
-func isHigher[T ~int64](limit, other T) bool {
-	return other > 0 && geo.HigherLimit(limit, other) != other
-}
 
 // Applied reports whether an origin has exactly the limits and topics of c, and no further copies that c.Keep protects.
 func (c LogConfig) Applied(have *server.StreamConfig) bool {

@@ -10,15 +10,15 @@ import (
 	"geomq/geo"
 )
 
-// Keys in a stream's metadata.
+// Keys in a definition's metadata.
 const (
-	// FormKey is the storage format of entries.
-	FormKey = "geomq.form"
+	// formKey is the form of entries in a backup.
+	formKey = "geomq.form"
 	// EpochsKey is the log's epoch table.
 	EpochsKey = "geomq.epochs"
 	// FencedKey marks a fenced origin and saves its retention limits.
 	FencedKey = "geomq.fenced"
-	// EscapedKey lists the ranges of an origin that were restored from other holders and are stored as in a replica.
+	// EscapedKey lists the ranges of an origin that were restored from other holders. A backup escapes them as in a replica.
 	EscapedKey = "geomq.escaped"
 	// SpreadKey is the queue assignment of a log with several queues.
 	SpreadKey = "geomq.spread"

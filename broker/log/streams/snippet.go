@@ -7,6 +7,7 @@ import (
 
 	"geomq/broker/log/gate"
 	"geomq/geo"
+	"github.com/nats-io/nats-server/v2/server"
 )
 
 // Snippet returns the configuration that makes an external NATS cluster route messages to a log's queues as an embedded
@@ -26,7 +27,7 @@ func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Sprea
 	b.WriteString("}\n# The streams of the queues, for JetStream's API or: nats stream add --config FILE\n")
 	for _, id := range s.CommitLogs(log, origin) {
 		stream, err := json.Marshal(map[string]any{
-			"name": id.Stream(), "subjects": Subjects(id, topics, s, Entrances[0], secret), "subject_transform": OriginTransform(id, 1, secret),
+			"name": id.Stream(), "subjects": Subjects(id, topics, s, secret), "subject_transform": queueTransform(id),
 			"storage": "file", "retention": "limits", "discard": "old", "num_replicas": 1, "allow_direct": true,
 		})
 		if err != nil {
@@ -35,4 +36,12 @@ func Snippet(log geo.LogName, origin geo.Region, topics []geo.Topic, s geo.Sprea
 		fmt.Fprintf(&b, "# %s\n", stream)
 	}
 	return b.String(), nil
+}
+
+// queueTransform returns the transform that restores the subjects of a queue's messages, or nil if they have no prefix.
+func queueTransform(id geo.CommitLog) *server.SubjectTransformConfig {
+	if id.Queue == geo.SoleQueue {
+		return nil
+	}
+	return &server.SubjectTransformConfig{Source: "*.*.*.*.*.*.>", Destination: ">"} // GEOMQ.Q.<token>.<queue>.x.y.
 }

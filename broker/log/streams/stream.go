@@ -8,10 +8,11 @@ import (
 
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
+	"geomq/broker/access"
+	"geomq/broker/log/gate"
 )
 
-// baseStream returns the configuration that origins and replicas share. geomq serves their direct gets, because any follower
-// would answer those of JetStream.
+// baseStream returns the settings that origins and replicas share.
 func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs geo.Epochs) server.StreamConfig {
 	return server.StreamConfig{
 		Name:     id.Stream(),
@@ -23,7 +24,7 @@ func baseStream(id geo.CommitLog, role Role, form string, replicas int, epochs g
 
 		AllowBatchPublish: true,
 		Metadata: map[string]string{
-			jsapi.MetaRole: string(role), FormKey: form, jsapi.MetaVersion: jsapi.FormVersion, EpochsKey: epochs.String(),
+			jsapi.MetaRole: string(role), formKey: form, jsapi.MetaVersion: jsapi.FormVersion, EpochsKey: epochs.String(),
 		},
 	}
 }
@@ -36,12 +37,10 @@ func setHistory(s *server.StreamConfig, history int) {
 	}
 }
 
-// OfOrigin returns the stream configuration of an origin. Deleting and purging stay enabled for geomq; permissions deny
-// them to clients.
+// OfOrigin returns the definition of an origin.
 func OfOrigin(c LogConfig, secret []byte) server.StreamConfig {
 	s := baseStream(c.ID, Origin, formRaw, c.Replicas, epochsOr(c.Epochs))
-	s.Subjects = Subjects(c.ID, c.Topics, c.Spread, Entrances[0], secret)
-	s.SubjectTransform = OriginTransform(c.ID, s.Replicas, secret)
+	s.Subjects = Subjects(c.ID, c.Topics, c.Spread, secret)
 	if c.Spread.Several() {
 		s.Metadata[SpreadKey], s.Metadata[TopicsKey] = c.Spread.String(), Joined(c.Topics)
 	}
@@ -65,15 +64,12 @@ func epochsOr(epochs geo.Epochs) geo.Epochs {
 	return epochs
 }
 
-// OfReplica returns the stream configuration of a replica. It has no limits, because it is trimmed to the origin's
-// first offset, and a minimal duplicate window, because its message ID headers are escaped.
-func OfReplica(c ReplicaConfig, secret []byte) server.StreamConfig {
+// OfReplica returns the definition of a replica. It has no limits, because it is trimmed to the origin's
+// first offset, and no subjects, because only an Appender writes it.
+func OfReplica(c ReplicaConfig) server.StreamConfig {
 	s := baseStream(c.ID, Replica, formEscaped, c.Replicas, epochsOr(c.Epochs))
 	setHistory(&s, c.History)
 	s.Placement = PlacementAt(c.Home)
-	ingest := IngestPrefix(c.ID, secret)
-	s.Subjects = []string{ingest + ">"}
-	s.SubjectTransform = ReplicaTransform(c.ID)
 	s.Duplicates = jsapi.MinDuplicateWindow
 	if c.First > 1 {
 		s.FirstSeq = uint64(c.First)
@@ -81,6 +77,7 @@ func OfReplica(c ReplicaConfig, secret []byte) server.StreamConfig {
 	return s
 }
 
+// Joined returns topics as the value of TopicsKey.
 func Joined(topics []geo.Topic) string {
 	all := make([]string, len(topics))
 	for i, topic := range topics {
@@ -106,4 +103,22 @@ func dedupeWindow(window, maxAge time.Duration) time.Duration {
 		window = min(window, maxAge)
 	}
 	return window
+}
+
+// QueuesPrefix returns the prefix that precedes the queue number in a log's queue subjects.
+func QueuesPrefix(log geo.LogName, s geo.Spread, secret []byte) string {
+	return gate.QueuesPrefix(log, s, func(purpose string) string { return access.Token(secret, purpose) })
+}
+
+// Subjects returns the subjects that a log, or one of its queues, captures from producers.
+func Subjects(id geo.CommitLog, topics []geo.Topic, s geo.Spread, secret []byte) []string {
+	prefix := ""
+	if s.Several() {
+		prefix = QueuesPrefix(id.Log, s, secret) + id.Queue.Label() + "." + gate.QueueInfix
+	}
+	subjects := make([]string, len(topics))
+	for i, topic := range topics {
+		subjects[i] = prefix + string(topic)
+	}
+	return subjects
 }

@@ -55,3 +55,13 @@ func RaftOf(s *server.Server, name string) (server.RaftNode, error) {
 func Stored(s *server.Server) (uint64, error) {
 	return private.StoreUsed(s, datadir.AppAccount)
 }
+
+// CheckLastMessageID makes the leader of a replicated stream check Nats-Expected-Last-Msg-Id before it proposes a message. It does
+// nothing if the server has no copy of the stream.
+func CheckLastMessageID(s *server.Server, account, name string) error {
+	stream, err := private.StreamOf(s, account, name)
+	if err != nil {
+		return nil
+	}
+	return private.Tap{Clustered: true}.Install(stream)
+}

@@ -166,7 +166,7 @@ func (s *Server) Update(ctx context.Context, parts ...Part) error {
 func (s *Server) sourcesOf(p Part) []source {
 	prefix := ""
 	if p.Spread.Several() {
-		prefix = gate.QueuesPrefix(p.ID.Log, p.Spread, s.broker.Token) + p.ID.Queue.Label() + "." + gate.BothEntrances
+		prefix = gate.QueuesPrefix(p.ID.Log, p.Spread, s.broker.Token) + p.ID.Queue.Label() + "." + gate.QueueInfix
 	}
 	all := []source{{part: p.ID, subject: s.broker.shareSubject(p.ID, p.Spread), shares: true}}
 	for _, topic := range p.Topics {

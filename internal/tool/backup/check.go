@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/snapshot"
-	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -299,9 +299,9 @@ func (c *checker) loadDeletions(ctx context.Context) error {
 const deletionsStream = "GEOMQ-DELETIONS"
 
 // journal is a read-only logs.DeletionStore.
-type journal map[string]storage.Record
+type journal map[string]logstore.Record
 
-func (j journal) RecordOf(_ context.Context, key string) (storage.Record, bool, error) {
+func (j journal) RecordOf(_ context.Context, key string) (logstore.Record, bool, error) {
 	record, ok := j[key]
 	return record, ok, nil
 }

@@ -6,7 +6,7 @@ import (
 	"iter"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/configs"
 	"geomq/internal/node/service/ledger"
 	"geomq/internal/node/service/logs"
@@ -41,9 +41,9 @@ func (c Config) mergeLedgers(ctx context.Context, b *broker.Broker, cfg *configs
 func (c Config) ledgerValues(ctx context.Context, s *backup.Stream) iter.Seq2[ledger.Stored, error] {
 	return func(yield func(ledger.Stored, error) bool) {
 		for m, err := range backup.Messages(ctx, c.Store, s) {
-			var r storage.Record
+			var r logstore.Record
 			if err == nil {
-				r, err = storage.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, m.When())
+				r, err = logstore.RecordFrom(uint64(m.Offset), string(m.Subject), m.Body, m.When())
 			}
 			if !yield(ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}, err) {
 				return

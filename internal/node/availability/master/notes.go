@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/vote"
@@ -124,7 +124,7 @@ func (n *notes) Decide(ctx context.Context, g logs.Generation) error {
 	}
 }
 
-// propose asks the voters to store a generation. The error wraps storage.ErrKeyExists while another proposal is pending.
+// propose asks the voters to store a generation. The error wraps logstore.ErrKeyExists while another proposal is pending.
 func (n *notes) propose(g logs.Generation) error {
 	n.proposing.Lock()
 	defer n.proposing.Unlock()
@@ -156,7 +156,7 @@ func (n *notes) propose(g logs.Generation) error {
 	case !serves:
 		return n.CheckLeader()
 	case pending:
-		return fmt.Errorf("%w: another change was decided, or is about to be", storage.ErrKeyExists)
+		return fmt.Errorf("%w: another change was decided, or is about to be", logstore.ErrKeyExists)
 	case more > room || !fits:
 		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: %s", api.ErrRefused, region, room, more, cmp.Or(why, "use fewer queues"))
 	}

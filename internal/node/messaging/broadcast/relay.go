@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/node/service/logs"
@@ -109,7 +109,7 @@ func (r *relay) session(ctx context.Context) (opened bool, err error) {
 }
 
 // forward publishes the entries of reader until an error occurs.
-func (r *relay) forward(ctx context.Context, reader *storage.Reader, out *broker.Broadcaster) error {
+func (r *relay) forward(ctx context.Context, reader *logreader.Reader, out *broker.Broadcaster) error {
 	for {
 		entries, err := next(ctx, reader, r.filter.skipped > 0)
 		if err != nil {
@@ -128,7 +128,7 @@ func (r *relay) forward(ctx context.Context, reader *storage.Reader, out *broker
 }
 
 // next blocks until there are entries. If limited is set, it returns none after idleAfter.
-func next(ctx context.Context, reader *storage.Reader, limited bool) ([]entry.Entry, error) {
+func next(ctx context.Context, reader *logreader.Reader, limited bool) ([]entry.Entry, error) {
 	if !limited {
 		return reader.Next(ctx)
 	}

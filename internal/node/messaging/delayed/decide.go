@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
@@ -72,7 +72,7 @@ func (w *logWorker) lookup(ctx context.Context, p machine.Position, subject stri
 	}
 	m, err := w.published(ctx, p)
 	missing := errors.Is(err, errGone) || errors.Is(err, errNoMessage)
-	if errors.Is(err, storage.ErrNoEntry) && p.Origin == w.Region {
+	if errors.Is(err, logstore.ErrNoEntry) && p.Origin == w.Region {
 		// Only a write proves where the log ends: a former leader reads a stale copy.
 		end, err := w.write(ctx, machine.NewRecord(schedule.Check))
 		missing = err == nil && end <= p.Offset

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
@@ -240,7 +240,7 @@ func (w *logWorker) published(ctx context.Context, p machine.Position) (e entry.
 	if err == nil {
 		e, err = held.Entry(ctx, p.Offset)
 	}
-	if errors.Is(err, storage.ErrNoEntry) {
+	if errors.Is(err, logstore.ErrNoEntry) {
 		extent, failed := held.Extent(ctx)
 		explained, unknown := held.Explained(ctx, extent.Epochs)
 		if failed == nil && unknown == nil && (p.Offset < extent.First || explained.Contains(p.Offset)) {

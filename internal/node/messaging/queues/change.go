@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -44,7 +44,7 @@ func (m *Manager) Queues(ctx context.Context, op api.QueuesRequest, report api.R
 		err = s.Do(ctx, decide, 0, note, func(ctx context.Context, _ func(uint64)) error {
 			return s.Retry(ctx, decide, func(ctx context.Context) error { return m.Decisions.Decide(ctx, now) })
 		})
-		if errors.Is(err, storage.ErrKeyExists) {
+		if errors.Is(err, logstore.ErrKeyExists) {
 			err = fmt.Errorf("%w: the queues of %s were changed concurrently by another operation: see geomq log ls", api.ErrRefused, log.Name)
 		}
 	}

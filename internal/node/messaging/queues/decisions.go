@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -84,7 +84,7 @@ func (m *Manager) decideFirst(ctx context.Context, held []cluster.Held) error {
 		return nil
 	}
 	// If another broker was faster, its records win.
-	err := m.Records.Generations.PutAll(ctx, maps.All(firsts), func(storage.Record, []byte) error { return nil })
+	err := m.Records.Generations.PutAll(ctx, maps.All(firsts), func(logstore.Record, []byte) error { return nil })
 	if err != nil {
 		return err
 	}
@@ -108,7 +108,7 @@ func first(log *configs.Log, held []cluster.Held, region geo.Region) logs.Genera
 
 // read loads the region's decisions from the journal.
 func (m *Manager) read(ctx context.Context) error {
-	return m.Records.Generations.Each(ctx, 1, func(r storage.Record) error {
+	return m.Records.Generations.Each(ctx, 1, func(r logstore.Record) error {
 		var g logs.Generation
 		if err := json.Unmarshal(r.Data, &g); err != nil {
 			return fmt.Errorf("cannot decode the queue layout %s: %w", r.Key, err)

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
@@ -112,7 +112,7 @@ func eachDigest(ctx context.Context, held logs.Stored, r geo.Range, each func(*e
 		if err == nil {
 			err = each(&e, hasher.Entry(&e))
 		}
-		if err != nil && !errors.Is(err, storage.ErrNoEntry) {
+		if err != nil && !errors.Is(err, logstore.ErrNoEntry) {
 			return err
 		}
 	}

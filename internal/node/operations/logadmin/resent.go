@@ -7,7 +7,7 @@ import (
 	"errors"
 	"fmt"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -129,7 +129,7 @@ func (svc *Service) entryAt(ctx context.Context, at position) (*entry.Entry, err
 		return nil, err
 	}
 	e, err := held.Entry(ctx, at.offset)
-	if errors.Is(err, storage.ErrNoEntry) {
+	if errors.Is(err, logstore.ErrNoEntry) {
 		return nil, nil
 	}
 	return &e, err

@@ -9,14 +9,14 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/geo/jserr"
 	"geomq/internal/admin/api"
 	"geomq/internal/sys"
 )
 
-// queue drives the tracker of one CommitLog of this region. It implements storage.Confirmer.
+// queue drives the tracker of one CommitLog of this region. It implements publish.Confirmer.
 type queue struct {
 	id        geo.CommitLog
 	enabled   atomic.Bool
@@ -36,10 +36,10 @@ type queue struct {
 	state *api.Confirmation
 }
 
-// Enabled implements storage.Confirmer.
+// Enabled implements publish.Confirmer.
 func (q *queue) Enabled() bool { return q.enabled.Load() }
 
-// Refusal implements storage.Confirmer.
+// Refusal implements publish.Confirmer.
 func (q *queue) Refusal() []byte {
 	now := time.Now()
 	q.mu.Lock()
@@ -55,8 +55,8 @@ func (q *queue) Refusal() []byte {
 	return q.errorReply(503, jserr.CannotConfirm, "%s refuses this attempt, because %s: publish in another region, or retry later", q.id, q.tracker.explain(cause, now))
 }
 
-// Hold implements storage.Confirmer.
-func (q *queue) Hold(ack storage.HeldAck) bool {
+// Hold implements publish.Confirmer.
+func (q *queue) Hold(ack publish.HeldAck) bool {
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()

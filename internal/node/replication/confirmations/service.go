@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -60,9 +60,9 @@ func New(shared *service.Shared) *Service {
 	}
 }
 
-// Confirmer returns the storage.Confirmer of a CommitLog, or nil if it cannot have the option. Other logs have one even
+// Confirmer returns the publish.Confirmer of a CommitLog, or nil if it cannot have the option. Other logs have one even
 // without the option, because a reload can enable it.
-func (s *Service) Confirmer(id geo.CommitLog) storage.Confirmer {
+func (s *Service) Confirmer(id geo.CommitLog) publish.Confirmer {
 	if !s.isConfirmable(id) {
 		return nil
 	}

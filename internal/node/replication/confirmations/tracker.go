@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/configs"
 	"geomq/geo"
 )
@@ -47,7 +47,7 @@ type replica struct {
 }
 
 type heldAck struct {
-	storage.HeldAck
+	publish.HeldAck
 	at time.Time
 }
 
@@ -159,7 +159,7 @@ func (t *tracker) isAsync(now time.Time) bool {
 }
 
 // hold keeps an acknowledgement, unless it may be sent at once.
-func (t *tracker) hold(ack storage.HeldAck, now time.Time) (held bool) {
+func (t *tracker) hold(ack publish.HeldAck, now time.Time) (held bool) {
 	if t.isAsync(now) {
 		return false
 	}

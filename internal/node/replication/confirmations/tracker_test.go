@@ -7,7 +7,7 @@ import (
 
 	"pgregory.net/rapid"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/configs"
 	"geomq/geo"
 )
@@ -61,7 +61,7 @@ func TestOnlyConfirmedOffsetsAreAcknowledged(t *testing.T) {
 			unanswered -= len(released) + len(expired)
 		}
 		publish := func(offset geo.Offset) {
-			if tr.hold(storage.HeldAck{Offset: offset}, now) {
+			if tr.hold(publish.HeldAck{Offset: offset}, now) {
 				unanswered++
 			} else {
 				acknowledge(offset)
@@ -108,7 +108,7 @@ func TestOnlyConfirmedOffsetsAreAcknowledged(t *testing.T) {
 
 func TestLogRefusesUntilAnOverdueOffsetIsConfirmed(t *testing.T) {
 	tr := newTracker(1, configs.FallbackRefuse)
-	tr.hold(storage.HeldAck{Offset: 1}, start)
+	tr.hold(publish.HeldAck{Offset: 1}, start)
 	now := start.Add(tr.Timeout)
 	tr.observe(report{region: "eu-west"}, now)
 	if _, expired := tr.advance(now); !slices.Equal(offsets(expired), []geo.Offset{1}) || tr.admit(now) != lagging {
@@ -128,7 +128,7 @@ func TestHeldAcknowledgementsAreBounded(t *testing.T) {
 	var offset geo.Offset
 	for tr.admit(start) == noObstacle {
 		offset++
-		tr.hold(storage.HeldAck{Offset: offset}, start)
+		tr.hold(publish.HeldAck{Offset: offset}, start)
 		if tr.heldBytes > 2*maxHeldBytes {
 			t.Fatalf("%d bytes are held", tr.heldBytes)
 		}
@@ -142,16 +142,16 @@ func TestHeldAcknowledgementsAreBounded(t *testing.T) {
 func TestPermissionAloneReleasesNothing(t *testing.T) {
 	tr := newTracker(1, configs.FallbackRefuse)
 	tr.admittedUntil = start.Add(time.Hour)
-	tr.hold(storage.HeldAck{Offset: 1}, start)
+	tr.hold(publish.HeldAck{Offset: 1}, start)
 	now := start.Add(tr.Timeout)
 	if released, expired := tr.advance(now); len(released)+len(expired) > 0 || tr.outage(now) != lagging {
 		t.Fatalf("before the leader has recorded the outage, %v were released and %v have expired", offsets(released), offsets(expired))
 	}
 	tr.async = true
-	if released, _ := tr.advance(now); len(released) != 1 || tr.hold(storage.HeldAck{Offset: 2}, now) {
+	if released, _ := tr.advance(now); len(released) != 1 || tr.hold(publish.HeldAck{Offset: 2}, now) {
 		t.Fatalf("an asynchronous log has released %v, or holds new acknowledgements", offsets(released))
 	}
-	if !tr.hold(storage.HeldAck{Offset: 3}, tr.admittedUntil) {
+	if !tr.hold(publish.HeldAck{Offset: 3}, tr.admittedUntil) {
 		t.Error("a message was acknowledged after the permission had ended")
 	}
 }
@@ -177,7 +177,7 @@ func TestGroupsReceiveConfirmedMessagesAndWaitForACatchUpAfterAnOutage(t *testin
 				t.Errorf("%s: the limit is %d, want %d; needs a catch-up: %t", name, got, want, tr.needsCatchUp(now))
 			}
 		}
-		tr.hold(storage.HeldAck{Offset: 2}, now)
+		tr.hold(publish.HeldAck{Offset: 2}, now)
 		confirm(1, 1, false)
 		now = now.Add(silence)
 		if name == "timeout" {
@@ -195,7 +195,7 @@ func TestLogIsSlowWhileConfirmationsKeepTimingOut(t *testing.T) {
 	now := start
 	// publish confirms an offset after a delay, and reports whether the log is slow then.
 	publish := func(offset geo.Offset, delay time.Duration) bool {
-		tr.hold(storage.HeldAck{Offset: offset}, now)
+		tr.hold(publish.HeldAck{Offset: offset}, now)
 		for end := now.Add(delay); now.Before(end); now = now.Add(100 * time.Millisecond) {
 			tr.observe(report{region: "eu-west", last: offset - 1}, now)
 			tr.advance(now)

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
@@ -86,7 +86,7 @@ func (f *Follower) read(ctx context.Context) error {
 		return err
 	}
 	reader, err := held.Read(ctx, max(f.next, 1))
-	if errors.Is(err, storage.ErrBeyondEnd) {
+	if errors.Is(err, logstore.ErrBeyondEnd) {
 		f.Log.Warn("the control log is shorter than before, and may have been recreated: rereading it", "next", f.next)
 		f.next = 1
 		f.gate = control.Gate{}

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"iter"
 
-	"geomq/broker/log/storage"
+	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/node/service/logs"
@@ -26,9 +27,9 @@ func (s Stored) Write(ctx context.Context, entries []entry.Entry) error {
 		return err
 	}
 	if unclean != "" { // other regions may have different records at these offsets
-		return fmt.Errorf("%w by %s: the control log must be recovered first", storage.ErrDoubt, unclean)
+		return fmt.Errorf("%w by %s: the control log must be recovered first", broker.ErrDoubt, unclean)
 	}
-	appender, err := s.Appender(ctx, storage.AppenderConfig{Last: entries[0].Offset - 1})
+	appender, err := s.Appender(ctx, logstore.AppenderConfig{Last: entries[0].Offset - 1})
 	if err != nil {
 		return err
 	}

@@ -7,14 +7,14 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/internal/node/service/ledger"
 )
 
 // counts caches the number of ledger entries per log.
 type counts struct {
-	journal broker.Journal
+	journal *logstore.Journal
 
 	// Only the caller of Count uses these fields.
 	at   time.Time

@@ -7,7 +7,7 @@ import (
 	"strconv"
 	"sync"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/mirror"
 )
@@ -15,9 +15,9 @@ import (
 // pageSize is the maximum number of deletions that After returns.
 const pageSize = 256
 
-// DeletionStore persists the records of a DeletionJournal. storage.Journal implements it.
+// DeletionStore persists the records of a DeletionJournal. logstore.Journal implements it.
 type DeletionStore interface {
-	RecordOf(ctx context.Context, key string) (storage.Record, bool, error)
+	RecordOf(ctx context.Context, key string) (logstore.Record, bool, error)
 	Put(ctx context.Context, key string, data []byte) (seq uint64, err error)
 	DeleteAll(ctx context.Context, seqs []uint64) error
 }

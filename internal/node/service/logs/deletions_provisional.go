@@ -7,7 +7,7 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/mirror"
 )
@@ -30,7 +30,7 @@ type provisionalStore struct{ DeletionStore }
 
 const provisionalPrefix = "provisional/"
 
-func (s provisionalStore) RecordOf(ctx context.Context, key string) (storage.Record, bool, error) {
+func (s provisionalStore) RecordOf(ctx context.Context, key string) (logstore.Record, bool, error) {
 	return s.DeletionStore.RecordOf(ctx, provisionalPrefix+key)
 }
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/internal/node/service/logs"
 )
@@ -15,17 +15,17 @@ import (
 // memDeletionStore is an in-memory Store that simulates a crash after left writes.
 type memDeletionStore struct {
 	seq     uint64
-	records map[string]storage.Record
+	records map[string]logstore.Record
 	left    int
 }
 
 var errCrash = errors.New("crash")
 
 func newMemDeletionStore() *memDeletionStore {
-	return &memDeletionStore{records: map[string]storage.Record{}, left: 1 << 30}
+	return &memDeletionStore{records: map[string]logstore.Record{}, left: 1 << 30}
 }
 
-func (m *memDeletionStore) RecordOf(_ context.Context, key string) (storage.Record, bool, error) {
+func (m *memDeletionStore) RecordOf(_ context.Context, key string) (logstore.Record, bool, error) {
 	r, ok := m.records[key]
 	return r, ok, nil
 }
@@ -42,7 +42,7 @@ func (m *memDeletionStore) Put(_ context.Context, key string, data []byte) (uint
 	}
 	m.left--
 	m.seq++
-	m.records[key] = storage.Record{Seq: m.seq, Key: key, Data: data}
+	m.records[key] = logstore.Record{Seq: m.seq, Key: key, Data: data}
 	return m.seq, nil
 }
 
@@ -52,7 +52,7 @@ func (m *memDeletionStore) DeleteAll(_ context.Context, seqs []uint64) error {
 			return errCrash
 		}
 		m.left--
-		maps.DeleteFunc(m.records, func(_ string, r storage.Record) bool { return r.Seq == seq })
+		maps.DeleteFunc(m.records, func(_ string, r logstore.Record) bool { return r.Seq == seq })
 	}
 	return nil
 }

@@ -6,8 +6,8 @@ import (
 	"iter"
 	"time"
 
+	"geomq/broker/log/logreader"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -83,7 +83,7 @@ func (s *entryScan) read(ctx context.Context) error {
 
 // nextStored returns the next stored entries without waiting for new ones. It returns none if the log ends in holes or
 // is empty.
-func nextStored(ctx context.Context, reader *storage.Reader) ([]entry.Entry, error) {
+func nextStored(ctx context.Context, reader *logreader.Reader) ([]entry.Entry, error) {
 	// The entries that the broker announced may have been removed since.
 	ctx, cancel := context.WithTimeoutCause(ctx, readTimeout, ErrStalled)
 	defer cancel()

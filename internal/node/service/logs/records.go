@@ -11,7 +11,6 @@ import (
 
 	"geomq/broker"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
@@ -19,7 +18,7 @@ import (
 )
 
 // LedgerStream is the stream that stores the ledger.
-var LedgerStream = storage.JournalStream(ledgerJournal)
+var LedgerStream = logstore.JournalStream(ledgerJournal)
 
 // These parts store the journals.
 var (
@@ -46,15 +45,15 @@ type Records struct {
 	// closedThrough is a sequence of the ledger's journal up to which no record is open.
 	closedThrough atomic.Uint64
 	// Generations records the queue layouts of the logs.
-	Generations broker.Journal
+	Generations *logstore.Journal
 	// Added is called after entries were added to the ledger.
 	Added func(log geo.CommitLog, r geo.Range, entries int, reason string)
 }
 
 // OpenRecords opens the journals, creating them if necessary.
 func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, replicas int) (*Records, error) {
-	open := func(name string) (broker.Journal, error) {
-		return b.OpenJournal(ctx, storage.JournalConfig{Name: name, Replicas: replicas, Flush: true})
+	open := func(name string) (*logstore.Journal, error) {
+		return b.OpenJournal(ctx, name)
 	}
 	deleted, err := open(deletionsJournal)
 	if err != nil {
@@ -79,7 +78,7 @@ func OpenRecords(ctx context.Context, b *broker.Broker, region geo.Region, repli
 
 // OpenLedger opens only the ledger, for a broker on which no node runs.
 func OpenLedger(ctx context.Context, b *broker.Broker, replicas int) (*ledger.Ledger, error) {
-	journal, err := b.OpenJournal(ctx, storage.JournalConfig{Name: ledgerJournal, Replicas: replicas, Flush: true})
+	journal, err := b.OpenJournal(ctx, ledgerJournal)
 	if err != nil {
 		return nil, err
 	}
@@ -103,10 +102,10 @@ func (r *Records) AnyOpen(ctx context.Context) (bool, error) {
 }
 
 // ledgerStore stores a ledger in a journal.
-type ledgerStore struct{ journal broker.Journal }
+type ledgerStore struct{ journal *logstore.Journal }
 
 func (s ledgerStore) PutAll(ctx context.Context, all iter.Seq2[string, []byte], taken func(ledger.Stored, []byte) error) error {
-	return s.journal.PutAll(ctx, all, func(present storage.Record, data []byte) error { return taken(stored(present), data) })
+	return s.journal.PutAll(ctx, all, func(present logstore.Record, data []byte) error { return taken(stored(present), data) })
 }
 
 func (s ledgerStore) RecordOf(ctx context.Context, key string) (ledger.Stored, bool, error) {
@@ -115,12 +114,12 @@ func (s ledgerStore) RecordOf(ctx context.Context, key string) (ledger.Stored, b
 }
 
 func (s ledgerStore) Each(ctx context.Context, from uint64, each func(ledger.Stored) error) error {
-	return s.journal.Each(ctx, from, func(r storage.Record) error { return each(stored(r)) })
+	return s.journal.Each(ctx, from, func(r logstore.Record) error { return each(stored(r)) })
 }
 
 func (s ledgerStore) Delete(ctx context.Context, seq uint64) error { return s.journal.Delete(ctx, seq) }
 
-func stored(r storage.Record) ledger.Stored {
+func stored(r logstore.Record) ledger.Stored {
 	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
 }
 

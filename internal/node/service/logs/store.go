@@ -7,7 +7,7 @@ import (
 	"sync"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -106,7 +106,7 @@ func Translate(err error) error {
 		return fmt.Errorf("%w: %w", mirror.ErrNoLog, err)
 	case errors.Is(err, jsapi.ErrFenced):
 		return fmt.Errorf("%w: %w", mirror.ErrFenced, err)
-	case errors.Is(err, storage.ErrSealed):
+	case errors.Is(err, logstore.ErrSealed):
 		return fmt.Errorf("%w: %w", mirror.ErrSealed, err)
 	case errors.As(err, &conflict):
 		return fmt.Errorf("%w: %w", mirror.ErrStream, err)

@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/mirror"
 )
@@ -42,7 +43,7 @@ func (s Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error
 }
 
 // OpenReader is like Read, but limits the reader's memory to window bytes.
-func (s Stored) OpenReader(ctx context.Context, from geo.Offset, window int) (*storage.Reader, error) {
+func (s Stored) OpenReader(ctx context.Context, from geo.Offset, window int) (*logreader.Reader, error) {
 	reader, err := s.CommitLog.Read(ctx, from, window)
 	switch {
 	case err != nil:
@@ -143,7 +144,7 @@ func (s Stored) Delete(ctx context.Context, d geo.Deletion) error {
 }
 
 func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Offset)) (mirror.Appender, error) {
-	a, err := s.Appender(ctx, storage.AppenderConfig{Last: last, Window: s.Store.Window, OnApplied: applied})
+	a, err := s.Appender(ctx, logstore.AppenderConfig{Last: last, OnApplied: applied})
 	if err != nil {
 		return nil, Translate(err)
 	}
@@ -151,7 +152,7 @@ func (s Stored) Append(ctx context.Context, last geo.Offset, applied func(geo.Of
 }
 
 // appender translates the errors of a broker's Appender.
-type appender struct{ broker.Appender }
+type appender struct{ *logstore.Appender }
 
 func (a appender) Err() error { return Translate(a.Appender.Err()) }
 

@@ -1,4 +1,4 @@
-package storage
+package logreader
 
 import (
 	"context"
@@ -8,18 +8,18 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"encoding/hex"
+
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/broker/server/rpc"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
 const (
-	// readSubject, followed by a broker's Raft ID, is where that broker serves the logs that it leads.
-	readSubject = "geomq.read."
 	// maxReplyBytes limits the entries of a reply, which delays the other messages between two brokers.
 	maxReplyBytes = 1 << 20
 	// maxReadRequests limits the requests that a broker serves at once. Most of them only wait.
@@ -54,48 +54,49 @@ type readReply struct {
 	err   error
 }
 
-// ReadServer serves the logs that a broker leads to the Readers of the cluster's other brokers. It keeps no state for them.
-type ReadServer struct {
-	Parts part.Stores
+// Server serves the logs that a broker leads to the Readers of the cluster's other brokers. It keeps no state for them.
+type Server struct {
+	Store *logstore.Store
 	// Sender returns a Sender for the replies, which may exceed max_payload.
 	Sender func() (*embedded.Sender, error)
-	// Suspect is called with an offset whose file may be corrupt.
-	Suspect func(geo.CommitLog, geo.Offset)
 }
 
+// subjectOf returns the subject at which a broker serves the logs that it leads.
+func subjectOf(broker string) string { return "geomq.read." + hex.EncodeToString([]byte(broker)) }
+
 // Serve serves requests until conn is closed, and returns at once.
-func (s ReadServer) Serve(conn *nats.Conn, broker string) error {
-	return rpc.Serve(context.Background(), conn, readSubject+private.RaftID(broker), maxReadRequests, func(m *nats.Msg, request readRequest) {
+func (s Server) Serve(conn *nats.Conn, broker string) error {
+	return rpc.Serve(context.Background(), conn, subjectOf(broker), maxReadRequests, func(m *nats.Msg, request readRequest) {
 		reply := s.read(request)
 		if len(reply.batch.Entries) == 0 && len(reply.batch.Holes) <= 1 {
 			rpc.Reply(m, reply.encode())
 			return
 		}
-		if sender, err := s.Sender(); err == nil { // otherwise the copy is gone, and the request is repeated
+		if sender, err := s.Sender(); err == nil { // otherwise the server has stopped, and the request is repeated
 			sender.Send(m.Reply, m.Reply, "", nil, reply.encode())
 		}
 	})
 }
 
-func (s ReadServer) read(request readRequest) (reply readReply) {
+func (s Server) read(request readRequest) (reply readReply) {
 	id, err := geo.ParseLogOrView(request.Stream)
 	if err != nil {
 		return readReply{err: err}
 	}
-	store, err := s.Parts.Open(id)
+	store, err := s.Store.Open(id)
 	if err != nil {
 		return readReply{err: errNotLeader}
 	}
 	for wait := request.Wait; ; wait = false {
 		appended := store.Appended()
-		if !s.Parts.Leads(id) {
+		if !s.Store.Leads(id) {
 			return readReply{err: errNotLeader}
 		}
 		reply.err = store.ReadBatch(request.From, min(request.MaxBytes, maxReplyBytes), &reply.batch)
 		if errors.Is(reply.err, part.ErrClosed) {
 			return readReply{err: errNotLeader}
 		}
-		suspectCorrupt(s.Suspect, id, &reply.batch)
+		suspectCorrupt(s.Store, id, &reply.batch)
 		if !wait || reply.err != nil || len(reply.batch.Entries) > 0 {
 			return reply
 		}
@@ -110,7 +111,7 @@ func (s ReadServer) read(request readRequest) (reply readReply) {
 // leaderReader requests a Reader's batches from the log's leader, one at a time. A request runs in the background, because the
 // context of Next may be only the caller's batching timeout.
 type leaderReader struct {
-	log        ReadSource
+	log        Source
 	batchBytes int
 	closed     context.Context
 	pending    *leaderCall // nil if there is none
@@ -171,7 +172,7 @@ func (l *leaderReader) start(from geo.Offset, wait bool) {
 }
 
 // run repeats the request while the leader changes.
-func (c *leaderCall) run(ctx context.Context, log ReadSource) {
+func (c *leaderCall) run(ctx context.Context, log Source) {
 	for {
 		retry, err := c.attempt(ctx, log)
 		if err == nil {
@@ -186,9 +187,9 @@ func (c *leaderCall) run(ctx context.Context, log ReadSource) {
 	}
 }
 
-func (c *leaderCall) attempt(ctx context.Context, log ReadSource) (retry bool, err error) {
+func (c *leaderCall) attempt(ctx context.Context, log Source) (retry bool, err error) {
 	if time.Now().After(c.route.validUntil) {
-		info, err := log.Info(ctx)
+		info, err := log.Store.Info(ctx, log.ID)
 		switch {
 		case err != nil:
 			return jsapi.Temporary(err), err
@@ -197,13 +198,13 @@ func (c *leaderCall) attempt(ctx context.Context, log ReadSource) (retry bool, e
 		case !c.route.created.Equal(info.Created):
 			return false, errReplaced
 		}
-		c.route.subject = readSubject + private.RaftID(info.Cluster.Leader)
+		c.route.subject = subjectOf(info.Cluster.Leader)
 	}
 	timeout := replyTimeout
 	if c.request.Wait {
 		timeout += longPoll
 	}
-	data, err := rpc.Call[[]byte](ctx, log.API.Conn, c.route.subject, c.request, timeout)
+	data, err := rpc.Call[[]byte](ctx, log.Conn, c.route.subject, c.request, timeout)
 	if err != nil {
 		return !errors.Is(err, nats.ErrConnectionClosed), err
 	}

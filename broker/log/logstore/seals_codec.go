@@ -1,10 +1,13 @@
-package storage
+package logstore
 
 import (
 	"encoding/binary"
 	"fmt"
 	"hash/crc32"
 
+	"strconv"
+
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
@@ -86,4 +89,12 @@ func cutUvarint(b []byte) (n uint64, rest []byte, ok bool) {
 		return 0, b, false
 	}
 	return n, b[length:], true
+}
+
+// SealStream returns the name of the stream that has a log's seals in a backup.
+func SealStream(id geo.CommitLog) string { return jsapi.SealsPrefix + id.Stream() }
+
+// SealSubject returns the subject of a block's seal in that stream.
+func SealSubject(block geo.Block) string {
+	return "geomq.seal." + strconv.FormatUint(uint64(block), 10)
 }

@@ -1,4 +1,4 @@
-package storage
+package logreader
 
 import (
 	"context"
@@ -9,6 +9,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -42,31 +45,18 @@ const (
 	storedDamageTimeout = 300 * time.Millisecond
 )
 
-// ReadSource holds the dependencies for reading a CommitLog.
-type ReadSource struct {
-	ID geo.CommitLog
-	// Replica is set if all entries are escaped. In an origin, only those that Escaped returns are, and all
-	// records of a control log.
-	Replica bool
-	API     *jsapi.Client
-	Parts   part.Stores
-	// Current reports whether this broker's copy is the leader's, or follows a live leader.
-	Current func() bool
-	// Info returns the stream's info according to its leader.
-	Info func(ctx context.Context) (*server.StreamInfo, error)
-	// Created returns the creation time of the stream.
-	Created func(ctx context.Context) (time.Time, error)
-	// End returns the newest offset.
-	End     func(ctx context.Context) (geo.Offset, error)
-	Escaped func(ctx context.Context) (geo.Ranges, error)
-	// Suspect is called with an offset whose file may be corrupt.
-	Suspect func(geo.CommitLog, geo.Offset)
+// Source identifies a log, and the broker that reads it.
+type Source struct {
+	ID    geo.CommitLog
+	Store *logstore.Store
+	// Conn reaches the Servers of the other brokers.
+	Conn *nats.Conn
 }
 
 // Reader returns a CommitLog's entries in order, in canonical form for both origins and replicas. It passes every hole, unless
 // StopAtDamage was called. One goroutine may read, and any may call Close.
 type Reader struct {
-	log        ReadSource
+	log        Source
 	batchBytes int
 	next       geo.Offset
 	rule       *part.Checked // nil unless the Reader stops at damage
@@ -82,27 +72,21 @@ type Reader struct {
 	close  context.CancelFunc
 }
 
-// OpenReader opens a Reader at from, or at the first retained offset after it. It returns ErrBeyondEnd if from is after the
-// next offset to be written. window limits its memory use in bytes, unless a single entry is larger.
-func OpenReader(ctx context.Context, log ReadSource, from geo.Offset, window int) (*Reader, error) {
-	end, err := log.End(ctx)
-	if err != nil {
-		return nil, err
-	}
+// Open opens a Reader at from, or at the first retained offset after it. info is the log's current one. Open returns
+// logstore.ErrBeyondEnd if from is after the next offset to be written. window limits the Reader's memory use in bytes, unless a
+// single entry is larger.
+func Open(log Source, info *server.StreamInfo, from geo.Offset, window int) (*Reader, error) {
+	end := geo.Offset(info.State.LastSeq)
 	if from == 0 || from > end+1 {
-		return nil, fmt.Errorf("read %s from %d: %w: it ends at %d", log.ID, from, ErrBeyondEnd, end)
+		return nil, fmt.Errorf("read %s from %d: %w: it ends at %d", log.ID, from, logstore.ErrBeyondEnd, end)
 	}
 	r := &Reader{log: log, batchBytes: max(window/batchesPerWindow, 1), next: from}
 	r.leader = leaderReader{log: log, batchBytes: min(max(window/4, 1), maxReplyBytes)}
-	if !log.API.Standalone {
-		if r.leader.route.created, err = log.Created(ctx); err != nil {
-			return nil, err
-		}
-	}
+	r.leader.route.created = info.Created
 	r.closed, r.close = context.WithCancel(context.Background())
 	r.leader.closed = r.closed
 	r.openLocal(end)
-	if r.local == nil && log.API.Standalone {
+	if r.local == nil && !log.Store.Clustered() {
 		return nil, r.readError(part.ErrNoCopy)
 	}
 	return r, nil
@@ -110,10 +94,10 @@ func OpenReader(ctx context.Context, log ReadSource, from geo.Offset, window int
 
 // openLocal switches to this broker's copy, if that is current and not far behind end.
 func (r *Reader) openLocal(end geo.Offset) {
-	if !r.log.Current() {
+	if !r.log.Store.Follows(r.log.ID) {
 		return
 	}
-	if local, err := r.log.Parts.Open(r.log.ID); err == nil && local.Extent().Last+maxFollowerLag >= end {
+	if local, err := r.log.Store.Open(r.log.ID); err == nil && local.Extent().Last+maxFollowerLag >= end {
 		r.local = local
 		r.current = time.Now()
 	}
@@ -125,12 +109,12 @@ func (r *Reader) StopAtDamage(reasons part.Reasons) {
 	r.rule = part.NewChecked(r.log.ID, nil, reasons) // Pass needs no Store
 }
 
-// BypassCache makes the Reader read the local block files where it can, until it reaches the log's end. A slow scan then does not
-// keep whole blocks in the server's memory.
+// BypassCache makes the Reader read the disk where it can, until it reaches the log's end. A slow scan then does not evict the
+// chunks of other readers.
 func (r *Reader) BypassCache() { r.batch.Uncached = true }
 
 // Next waits for entries and returns some. They are valid until the next call. An error of ctx leaves the Reader usable. After
-// ErrReader, entry.ErrStored or ErrClosed, open a new Reader after the last entry received.
+// ErrReader or jsapi.ErrClosed, open a new Reader after the last entry received.
 func (r *Reader) Next(ctx context.Context) ([]entry.Entry, error) { return r.read(ctx, true) }
 
 // NextStored is like Next, but returns no entries instead of waiting for some to be written.
@@ -194,13 +178,13 @@ func (r *Reader) attempt(ctx context.Context, wait bool) ([]entry.Entry, error) 
 
 func (r *Reader) readLocal(ctx context.Context, wait bool) ([]entry.Entry, error) {
 	appended := r.local.Appended()
-	complete := !wait && r.log.Parts.Leads(r.log.ID) // a follower may not have applied the newest entries
+	complete := !wait && r.log.Store.Leads(r.log.ID) // a follower may not have applied the newest entries
 	failure := r.local.ReadBatch(r.next, r.batchBytes, &r.batch)
 	if errors.Is(failure, part.ErrClosed) {
 		return nil, r.localClosed()
 	}
-	suspectCorrupt(r.log.Suspect, r.log.ID, &r.batch)
-	if (failure != nil || r.inDoubt(&r.batch)) && !r.log.Parts.Leads(r.log.ID) {
+	suspectCorrupt(r.log.Store, r.log.ID, &r.batch)
+	if (failure != nil || r.inDoubt(&r.batch)) && !r.log.Store.Leads(r.log.ID) {
 		r.local = nil
 		return nil, errReadAgain
 	}
@@ -218,7 +202,7 @@ func (r *Reader) readLocal(ctx context.Context, wait bool) ([]entry.Entry, error
 
 // localClosed switches to the leader, because a cluster may have moved the copy to another broker.
 func (r *Reader) localClosed() error {
-	if r.log.API.Standalone {
+	if !r.log.Store.Clustered() {
 		return r.readError(part.ErrClosed)
 	}
 	r.local = nil
@@ -226,19 +210,7 @@ func (r *Reader) localClosed() error {
 }
 
 // inDoubt reports whether the leader's copy may give another result than the follower's batch b.
-func (r *Reader) inDoubt(b *part.Batch) bool {
-	if r.log.API.Standalone {
-		return false
-	}
-	for i := range b.Entries {
-		e := &b.Entries[i]
-		// A follower may apply restored entries before the configuration which says that they are escaped.
-		if e.Offset != r.next+geo.Offset(i) || entry.MayBeStored(e.Header, e.Offset) {
-			return true
-		}
-	}
-	return len(b.Holes) > 0
-}
+func (r *Reader) inDoubt(b *part.Batch) bool { return r.log.Store.Clustered() && len(b.Holes) > 0 }
 
 func (r *Reader) readLeader(ctx context.Context, wait bool) ([]entry.Entry, error) {
 	reply, err := r.leader.read(ctx, r.next, wait)
@@ -291,20 +263,18 @@ func (r *Reader) pass(hole part.HoleError) error {
 }
 
 // suspectCorrupt has the corrupt entries of b repaired. A missing one is noticed without a reader.
-func suspectCorrupt(suspect func(geo.CommitLog, geo.Offset), id geo.CommitLog, b *part.Batch) {
-	for _, hole := range b.Holes {
-		if hole.Corrupt {
-			suspect(id, hole.Offsets.First)
-		}
+func suspectCorrupt(store *logstore.Store, id geo.CommitLog, b *part.Batch) {
+	if slices.ContainsFunc(b.Holes, func(hole part.HoleError) bool { return hole.Corrupt }) {
+		store.Suspect(id)
 	}
 }
 
 // stale reports whether the local copy has not been current for staleTimeout.
 func (r *Reader) stale() bool {
-	if r.log.API.Standalone || time.Since(r.current) < time.Second {
+	if !r.log.Store.Clustered() || time.Since(r.current) < time.Second {
 		return false
 	}
-	if r.log.Current() {
+	if r.log.Store.Follows(r.log.ID) {
 		r.current = time.Now()
 	}
 	return time.Since(r.current) > staleTimeout
@@ -318,7 +288,7 @@ func (r *Reader) await(ctx context.Context, appended <-chan struct{}) error {
 	}
 	r.recent = 0
 	var recheck <-chan time.Time
-	if !r.log.API.Standalone || len(r.batch.Holes) > 0 || cap(r.batch.Buffer) > maxIdleBuffer {
+	if r.log.Store.Clustered() || len(r.batch.Holes) > 0 || cap(r.batch.Buffer) > maxIdleBuffer {
 		recheck = time.After(sys.UntilTick(staleTimeout / 2))
 	}
 	select {
@@ -335,10 +305,7 @@ func (r *Reader) await(ctx context.Context, appended <-chan struct{}) error {
 }
 
 func (r *Reader) readError(err error) error {
-	if !errors.Is(err, entry.ErrStored) {
-		err = fmt.Errorf("%w: %w", ErrReader, err)
-	}
-	return fmt.Errorf("read %s: %w", r.log.ID, err)
+	return fmt.Errorf("read %s: %w: %w", r.log.ID, ErrReader, err)
 }
 
 // Close makes Next return ErrClosed. It is idempotent.

@@ -1,17 +1,33 @@
-package storage
+package logstore
 
 import (
 	"fmt"
 	"strings"
+	"time"
 )
+
+// Record is one record of a journal.
+type Record struct {
+	// Seq numbers records from 1 in write order. Deleted records leave gaps.
+	Seq  uint64
+	Key  string
+	Data []byte
+	// At is when the record was stored.
+	At time.Time
+}
 
 // A key is encoded as the last token of a record's subject. Bytes other than letters, digits, '-' and '_' are written
 // as %XX, and the empty key is "%".
 
 const (
-	MaxKey    = 256
-	emptyKey  = "%"
-	hexDigits = "0123456789ABCDEF"
+	// MaxKey is the size limit of a key in bytes.
+	MaxKey = 256
+	// maxName keeps the name of a journal's stream well below the limit for file names.
+	maxName = 200
+
+	journalPrefix = "geomq.j."
+	emptyKey      = "%"
+	hexDigits     = "0123456789ABCDEF"
 )
 
 func plainInKey(c byte) bool {
@@ -69,3 +85,31 @@ func tokenKey(token string) (string, error) {
 	}
 	return key, nil
 }
+
+func RecordFrom(seq uint64, subject string, data []byte, at time.Time) (Record, error) {
+	token, ok := strings.CutPrefix(subject, journalPrefix)
+	if !ok {
+		return Record{}, fmt.Errorf("%w: record %d has the subject %.100q", ErrJournal, seq, subject)
+	}
+	key, err := tokenKey(token)
+	if err != nil {
+		return Record{}, fmt.Errorf("record %d: %w", seq, err)
+	}
+	return Record{Seq: seq, Key: key, Data: data, At: at}, nil
+}
+
+// checkJournalName returns ErrJournalName for an invalid name.
+func checkJournalName(name string) error {
+	if name == "" || len(name) > maxName {
+		return fmt.Errorf("%w: a journal's name has 1 to %d characters", ErrJournalName, maxName)
+	}
+	for i := range len(name) {
+		if c := name[i]; !plainInKey(c) && c != '@' {
+			return fmt.Errorf("%w: a journal's name has letters, digits, '-', '_' and '@', not %q", ErrJournalName, c)
+		}
+	}
+	return nil
+}
+
+// JournalStream returns the name of a journal's stream in a backup.
+func JournalStream(name string) string { return ownPrefix + name }

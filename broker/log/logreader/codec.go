@@ -1,10 +1,9 @@
-package storage
+package logreader
 
 import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 
 	"geomq/broker/log/part"
 	"geomq/geo"
@@ -24,7 +23,6 @@ type replySummary struct {
 	End       bool             `json:"end,omitempty"`
 	Error     string           `json:"error,omitempty"`
 	NotLeader bool             `json:"not_leader,omitempty"`
-	Invalid   bool             `json:"invalid,omitempty"` // the error is entry.ErrStored
 }
 
 // entryNumbers is the size of an entry's offset and times.
@@ -33,7 +31,7 @@ const entryNumbers = 24
 var errMalformedReply = errors.New("the leader's reply is malformed")
 
 func (r *readReply) encode() []byte {
-	summary := replySummary{Holes: r.batch.Holes, End: r.batch.End, NotLeader: errors.Is(r.err, errNotLeader), Invalid: errors.Is(r.err, entry.ErrStored)}
+	summary := replySummary{Holes: r.batch.Holes, End: r.batch.End, NotLeader: errors.Is(r.err, errNotLeader)}
 	if r.err != nil {
 		summary.Error = r.err.Error()
 	}
@@ -74,8 +72,6 @@ func decodeReply(data []byte) (readReply, error) {
 	switch {
 	case summary.NotLeader:
 		r.err = errNotLeader
-	case summary.Invalid:
-		r.err = fmt.Errorf("%w at the leader: %s", entry.ErrStored, summary.Error)
 	case summary.Error != "":
 		r.err = errors.New(summary.Error)
 	}
