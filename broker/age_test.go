@@ -8,8 +8,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -23,7 +23,7 @@ func TestAppendPreservesAgeAndHeaders(t *testing.T) {
 	t.Run("replica", func(t *testing.T) { checkAgesPreserved(t, openReplica(t, b, 1)) })
 	for _, id := range []geo.CommitLog{{Log: "SOLE", Queue: geo.SoleQueue, Origin: "us-east"}, {Log: "MANY", Queue: 0, Origin: "us-east"}} {
 		t.Run("origin "+id.Stream(), func(t *testing.T) {
-			cfg := streams.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(id.Log) + ".>"}, Fenced: true, MaxMsgSize: 1000, MaxAge: 24 * time.Hour}
+			cfg := logdef.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(id.Log) + ".>"}, Fenced: true, MaxMsgSize: 1000, MaxAge: 24 * time.Hour}
 			if id.Queue == 0 {
 				cfg.Spread = geo.Spread{Queues: 2, Key: 2}
 			}
@@ -56,7 +56,7 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	}
 	appendAll(t, l, logstore.AppenderConfig{}, entries)
 	target := geo.CommitLog{Log: "NEXT-" + l.id.Log, Queue: geo.SoleQueue, Origin: geo.Region(l.broker.cfg.Cluster)}
-	if _, err := l.broker.OpenOrigin(deadline(t), streams.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.broker.cfg.Brokers}); err != nil {
+	if _, err := l.broker.OpenOrigin(deadline(t), logdef.LogConfig{ID: target, Topics: []geo.Topic{geo.Topic("next."+l.id.Log) + ".>"}, Replicas: l.broker.cfg.Brokers}); err != nil {
 		t.Fatal(err)
 	}
 	client := connect(t, l.broker)
@@ -64,7 +64,7 @@ func checkAgesPreserved(t *testing.T, l *CommitLog) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	isCanonical := l.role == streams.Origin // clients read what the producer has sent, with the origin's time
+	isCanonical := l.role == logdef.Origin // clients read what the producer has sent, with the origin's time
 	for i := range entries {
 		response := apiResponse[server.JSApiMsgGetResponse](t, client, jsapi.GetEndpoint+l.id.Stream(), fmt.Sprintf(`{"seq":%d}`, i+1))
 		stored := response.Message.Time

@@ -8,9 +8,9 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/pause"
-	"geomq/broker/log/streams"
 	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -53,7 +53,7 @@ func BenchmarkAppend(b *testing.B) {
 }
 
 func BenchmarkRead(b *testing.B) {
-	for _, role := range []streams.Role{streams.Origin, streams.Replica} {
+	for _, role := range []logdef.Role{logdef.Origin, logdef.Replica} {
 		b.Run(string(role), func(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
 			appendAll(b, l, logstore.AppenderConfig{}, benchEntries(b.N))

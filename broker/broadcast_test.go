@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -38,7 +38,7 @@ func TestBroadcastEntersNoStream(t *testing.T) {
 	east, west := openBroker(t, leafConfig(t, "us-east")), openBroker(t, leafConfig(t, "eu-west"))
 	origin := openOrigin(t, east)
 	openReplica(t, west, 1)
-	local, err := west.OpenOrigin(deadline(t), streams.LogConfig{ID: geo.CommitLog{Log: orders.Log, Queue: geo.SoleQueue, Origin: "eu-west"}, Topics: []geo.Topic{"orders.>"}})
+	local, err := west.OpenOrigin(deadline(t), logdef.LogConfig{ID: geo.CommitLog{Log: orders.Log, Queue: geo.SoleQueue, Origin: "eu-west"}, Topics: []geo.Topic{"orders.>"}})
 	if err != nil {
 		t.Fatal(err)
 	}

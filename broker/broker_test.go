@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/embedded"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -46,7 +46,7 @@ func deadline(t testing.TB) context.Context {
 
 func openOrigin(t testing.TB, b *Broker) *CommitLog {
 	t.Helper()
-	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
+	l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func openOrigin(t testing.TB, b *Broker) *CommitLog {
 
 func openReplica(t testing.TB, b *Broker, first geo.Offset) *CommitLog {
 	t.Helper()
-	l, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, First: first})
+	l, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: orders, First: first})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -39,7 +39,7 @@ func openBucket(t testing.TB, b *Broker, open func(context.Context) (*CommitLog,
 func openHomeBucket(t *testing.T) (*Broker, *CommitLog) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	return b, openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
-		return b.OpenOrigin(ctx, streams.LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2})
+		return b.OpenOrigin(ctx, logdef.LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2})
 	})
 }
 
@@ -120,7 +120,7 @@ func TestBucketMirrorsReplica(t *testing.T) {
 	}
 	b := openBroker(t, testConfig(t, "eu-west"))
 	replica := openBucket(t, b, func(ctx context.Context) (*CommitLog, error) {
-		return b.OpenReplica(ctx, streams.ReplicaConfig{ID: conf, History: 2, First: 3})
+		return b.OpenReplica(ctx, logdef.ReplicaConfig{ID: conf, History: 2, First: 3})
 	})
 	entries := readTo(t, origin, 3, 5)
 	appendAll(t, replica, logstore.AppenderConfig{Last: 2}, slices.Collect(func(yield func(entry.Entry) bool) {
@@ -178,7 +178,7 @@ func TestClientBucketConflictsWithMultiRegionBucket(t *testing.T) {
 		_, err = js.CreateKeyValue(deadline(t), jetstream.KeyValueConfig{Bucket: "conf"})
 	}
 	if err == nil {
-		_, err = b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: conf, History: 1})
+		_, err = b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: conf, History: 1})
 	}
 	if err != nil {
 		t.Fatal(err)
@@ -232,7 +232,7 @@ func TestBucketHistoryLimitSurvivesFence(t *testing.T) {
 func bucketAfterGap(t *testing.T, brokers []*Broker) {
 	const first, gapEnd = 101, 200
 	l := openBucket(t, brokers[0], func(ctx context.Context) (*CommitLog, error) {
-		return brokers[0].OpenReplica(ctx, streams.ReplicaConfig{ID: conf, First: first, Replicas: len(brokers)})
+		return brokers[0].OpenReplica(ctx, logdef.ReplicaConfig{ID: conf, First: first, Replicas: len(brokers)})
 	})
 	await(t, func() bool {
 		state, err := brokers[0].Buckets().State(deadline(t), "conf")

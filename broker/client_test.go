@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -30,7 +30,7 @@ func regionOf(t *testing.T, cfg Config) (b *Broker, origin, replica *CommitLog) 
 	t.Helper()
 	b = openBroker(t, cfg)
 	origin = openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -180,7 +180,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 		seen++
 		all, _ := json.Marshal(m.Header)
 		if strings.Contains(m.Subject+m.Reply+string(all)+string(m.Data), token) {
-				t.Errorf("the token is in %s %s %s %s", m.Subject, m.Reply, all, m.Data)
+			t.Errorf("the token is in %s %s %s %s", m.Subject, m.Reply, all, m.Data)
 		}
 	}
 	for _, subject := range []string{">", "$JS.>", "$SYS.>", "_INBOX.>", "$JS.EVENT.>"} {
@@ -189,7 +189,7 @@ func TestClientsNeverLearnTokens(t *testing.T) {
 		}
 	}
 	must.Get(b.OpenOrigin(deadline(t), queue))(t)
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -286,8 +286,8 @@ func TestLinksAndClientsAreIsolated(t *testing.T) {
 }
 
 // queueWithToken describes a queue, and returns the secret part of its subjects.
-func queueWithToken() (cfg streams.LogConfig, token string) {
+func queueWithToken() (cfg logdef.LogConfig, token string) {
 	spread := geo.Spread{Queues: 2, Key: 2}
-	cfg = streams.LogConfig{ID: spread.CommitLogs("KEYED", "us-east")[0], Topics: []geo.Topic{"keyed.>"}, Spread: spread}
-	return cfg, strings.Split(streams.QueuesPrefix(cfg.ID.Log, spread, secret), ".")[2]
+	cfg = logdef.LogConfig{ID: spread.CommitLogs("KEYED", "us-east")[0], Topics: []geo.Topic{"keyed.>"}, Spread: spread}
+	return cfg, strings.Split(logdef.QueuesPrefix(cfg.ID.Log, spread, secret), ".")[2]
 }

@@ -16,10 +16,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logreader"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/embedded"
 	"geomq/geo"
 	"geomq/geo/certs"
@@ -149,7 +149,7 @@ func TestCluster(t *testing.T) {
 		var all sync.WaitGroup
 		for _, b := range brokers {
 			all.Go(func() {
-				if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+				if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -180,7 +180,7 @@ func TestCluster(t *testing.T) {
 	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
 	t.Run("entries keep their age and can be republished", func(t *testing.T) {
 		t.Parallel()
-		l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
+		l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -215,7 +215,7 @@ func TestClusterQueuesSurviveRestarts(t *testing.T) {
 // checkLeaderReports leaves only one broker running.
 func checkLeaderReports(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REPORTED", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -298,7 +298,7 @@ func TestDuplicateBrokerNameIsRejected(t *testing.T) {
 // after each failure.
 func appendDuringStepDowns(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "STEPS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 3})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -343,7 +343,7 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker) {
 func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 	const through = 1_000_000_000
 	id := geo.CommitLog{Log: "LEAPS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -363,7 +363,7 @@ func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 
 func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "LAGS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -383,7 +383,7 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 // A broker without a copy reads from the leader, also entries that exceed max_payload together with the reply's framing.
 func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REMOTE", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l := must.Get(brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 1}))(t)
+	l := must.Get(brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: 1}))(t)
 	var other *Broker
 	for _, b := range brokers {
 		if _, err := b.store.Open(id); err != nil {

@@ -9,8 +9,8 @@ import (
 
 	"geomq/broker/cluster"
 	"geomq/broker/consume/consumers"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -32,10 +32,10 @@ type CommitLog struct {
 	holeLog
 	broker *Broker
 	id     geo.CommitLog
-	role   streams.Role
+	role   logdef.Role
 }
 
-func newCommitLog(b *Broker, id geo.CommitLog, role streams.Role, definition *server.StreamConfig) *CommitLog {
+func newCommitLog(b *Broker, id geo.CommitLog, role logdef.Role, definition *server.StreamConfig) *CommitLog {
 	l := &CommitLog{
 		sealLog: b.store.Seals(id), placementLog: b.store.Placement(id, definition), holeLog: b.store.Holes(id),
 		broker: b, id: id, role: role,
@@ -62,7 +62,7 @@ func (l *CommitLog) change(ctx context.Context, edit func(*server.StreamInfo) (s
 func (l *CommitLog) ID() geo.CommitLog { return l.id }
 
 // Role reports whether this cluster holds the origin or a replica.
-func (l *CommitLog) Role() streams.Role { return l.role }
+func (l *CommitLog) Role() logdef.Role { return l.role }
 
 // Extent returns the log's current extent according to its leader. It includes damaged offsets until they are trimmed.
 func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
@@ -70,7 +70,7 @@ func (l *CommitLog) Extent(ctx context.Context) (geo.Extent, error) {
 	if err != nil {
 		return geo.Extent{}, err
 	}
-	return streams.Extent(info), nil
+	return logdef.Extent(info), nil
 }
 
 func (l *CommitLog) end(ctx context.Context) (geo.Offset, error) {
@@ -113,11 +113,11 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 		return fmt.Errorf("set the epochs of %s: %w", l.id, err)
 	}
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		known := streams.Extent(info).Epochs
+		known := logdef.Extent(info).Epochs
 		if !epochs.Extends(known) {
 			return info.Config, fmt.Errorf("%w: %s does not extend %s", geo.ErrEpochs, epochs.Describe(), known.Describe())
 		}
-		return streams.WithMetadata(info.Config, streams.EpochsKey, epochs.String()), nil
+		return logdef.WithMetadata(info.Config, logdef.EpochsKey, epochs.String()), nil
 	})
 	if err != nil {
 		return fmt.Errorf("set the epochs of %s: %w", l.id, err)

@@ -7,8 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -99,7 +99,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 				t.Fatal("a restart shows another server id")
 			}
 			l, err := b.Lookup(deadline(t), orders)
-			if err != nil || l.Role() != streams.Replica {
+			if err != nil || l.Role() != logdef.Replica {
 				t.Fatalf("got %v, %v", l, err)
 			}
 			if e := extentOf(t, l); e.Last != 700 || e.Entries != 700 || e.Epochs.String() != epochs.String() {
@@ -130,7 +130,7 @@ func TestLookupAndList(t *testing.T) {
 	}
 	openOrigin(t, b)
 	other := geo.CommitLog{Log: "ORDERS", Queue: 3, Origin: "ap-south"}
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: other})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: other})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -139,10 +139,10 @@ func TestLookupAndList(t *testing.T) {
 	if err != nil || len(held) != 2 {
 		t.Fatalf("got %+v, %v", held, err)
 	}
-	if h := held[0]; h.ID != other || h.Role != streams.Replica || h.Extent.Last != 5 || h.Leader != "us-east-1" {
+	if h := held[0]; h.ID != other || h.Role != logdef.Replica || h.Extent.Last != 5 || h.Leader != "us-east-1" {
 		t.Errorf("got %+v", h)
 	}
-	if h := held[1]; h.ID != orders || h.Role != streams.Origin || h.Extent.Epochs.Latest().Number != 1 {
+	if h := held[1]; h.ID != orders || h.Role != logdef.Origin || h.Extent.Epochs.Latest().Number != 1 {
 		t.Errorf("got %+v", h)
 	}
 	if _, err := held, replica.SetEpochs(deadline(t), geo.FirstEpochs()); err != nil {
@@ -155,7 +155,7 @@ func TestConcurrentOpenOrigin(t *testing.T) {
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
+			if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -169,7 +169,7 @@ func TestConcurrentOpenOrigin(t *testing.T) {
 func TestOpenOriginUpdatesSettings(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
-	cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,
+	cfg := logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,
 		MaxEntries: 1000, DedupeWindow: time.Minute, MaxMsgSize: 1000}
 	if _, err := b.OpenOrigin(deadline(t), cfg); err != nil {
 		t.Fatal(err)
@@ -204,13 +204,13 @@ func refusedFor(t *testing.T, err error, reasons []string) {
 func TestReplicasAreNotAdopted(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
-	_, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders})
+	_, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: orders})
 	var conflict *jsapi.ConflictError
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), `"origin", not "replica"`) {
 		t.Fatalf("got %v", err)
 	}
 	overlap := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	_, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: overlap, Topics: []geo.Topic{"orders.created"}})
+	_, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: overlap, Topics: []geo.Topic{"orders.created"}})
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), "orders.created") {
 		t.Fatalf("got %v", err)
 	}

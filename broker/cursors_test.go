@@ -18,7 +18,7 @@ import (
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -63,7 +63,7 @@ func openLogRegion(t *testing.T, clustered bool, catalog virtual.Catalog) *group
 	r.brokers = openBrokers(t, cfgs)
 	var err error
 	for _, b := range slices.Backward(r.brokers) {
-		r.log, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
+		r.log, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
 		must.NoError(r.t, err)
 	}
 	r.js, err = testkit.JetStream(connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)))

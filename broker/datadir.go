@@ -3,7 +3,7 @@ package broker
 import (
 	"fmt"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/upgrade"
 	"geomq/geo"
 )
@@ -16,7 +16,7 @@ func Topics(data string) (map[geo.CommitLog][]geo.Topic, error) {
 	}
 	all := map[geo.CommitLog][]geo.Topic{}
 	for id, definition := range definitions {
-		if topics := streams.TopicsOf(definition); len(topics) > 0 {
+		if topics := logdef.TopicsOf(definition); len(topics) > 0 {
 			all[id] = topics
 		}
 	}

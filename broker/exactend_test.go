@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -123,7 +123,7 @@ func TestFenceReturnsExactEnd(t *testing.T) {
 func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	b := openBroker(t, cfg)
-	want := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, MaxEntries: 100, MaxBytes: 1 << 20, MaxMsgSize: 5000}
+	want := logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, MaxEntries: 100, MaxBytes: 1 << 20, MaxMsgSize: 5000}
 	l, err := b.OpenOrigin(deadline(t), want)
 	if err != nil {
 		t.Fatal(err)
@@ -164,7 +164,7 @@ func TestFenceSurvivesRestartAndOpen(t *testing.T) {
 	if info, err = b.api.StreamInfo(deadline(t), orders.Stream()); err != nil {
 		t.Fatal(err)
 	}
-	if c := info.Config; c.MaxMsgs != 200 || c.MaxBytes != 1<<20 || c.MaxMsgSize != 5000 || c.SubjectTransform != nil || len(c.Metadata[streams.FencedKey]) > 0 {
+	if c := info.Config; c.MaxMsgs != 200 || c.MaxBytes != 1<<20 || c.MaxMsgSize != 5000 || c.SubjectTransform != nil || len(c.Metadata[logdef.FencedKey]) > 0 {
 		t.Fatalf("unfenced, the stream is %+v", c)
 	}
 	if err := publishes(c, "orders.1"); err != nil {
@@ -186,7 +186,7 @@ func TestFenceOnReplica(t *testing.T) {
 		"unfencing": l.Unfence(deadline(t), []geo.Topic{"orders.>"}),
 		"restoring": l.BeginRestore(deadline(t), 100), "ending": l.EndRestore(deadline(t)),
 	} {
-		if !errors.Is(err, streams.ErrRole) {
+		if !errors.Is(err, logdef.ErrRole) {
 			t.Errorf("%s a replica: %v", what, err)
 		}
 	}
@@ -201,7 +201,7 @@ func TestUnfenceFailsOnSubjectOverlap(t *testing.T) {
 		t.Fatal(err)
 	}
 	other := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: other, Topics: []geo.Topic{"orders.created"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: other, Topics: []geo.Topic{"orders.created"}}); err != nil {
 		t.Fatal(err)
 	}
 	err := l.Unfence(deadline(t), []geo.Topic{"orders.>"})

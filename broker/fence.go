@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 )
 
@@ -16,9 +16,9 @@ import (
 //
 // For a replica, Fence only returns the exact end.
 func (l *CommitLog) Fence(ctx context.Context) (geo.Offset, error) {
-	if l.role == streams.Origin {
+	if l.role == logdef.Origin {
 		err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-			return streams.Fence(info.Config), nil
+			return logdef.Fence(info.Config), nil
 		})
 		if err != nil {
 			return 0, fmt.Errorf("fence %s: %w", l.id, err)
@@ -35,8 +35,8 @@ func (l *CommitLog) Fence(ctx context.Context) (geo.Offset, error) {
 // end. It fails with ErrDoubt if entries may be lost, and with ErrHoles if the offsets before the newest epoch have not
 // been skipped. It returns a *jsapi.ConflictError if a client's stream or another log captures any of the topics.
 func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
-	if l.role == streams.Replica {
-		return fmt.Errorf("unfence %s: %w: a replica has no topics", l.id, streams.ErrRole)
+	if l.role == logdef.Replica {
+		return fmt.Errorf("unfence %s: %w: a replica has no topics", l.id, logdef.ErrRole)
 	}
 	if err := l.broker.claim(ctx, l.id, topics); err != nil {
 		return fmt.Errorf("unfence %s: %w", l.id, err)
@@ -49,20 +49,20 @@ func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
 		return err
 	}
 	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		if who := info.Config.Metadata[streams.DoubtKey]; who != "" {
+		if who := info.Config.Metadata[logdef.DoubtKey]; who != "" {
 			return info.Config, fmt.Errorf("%w by %s", ErrDoubt, who)
 		}
-		if own := streams.Extent(info); own.Epochs.Latest().First > own.Last+1 { // the previous leader may have just started the epoch
+		if own := logdef.Extent(info); own.Epochs.Latest().First > own.Last+1 { // the previous leader may have just started the epoch
 			return info.Config, fmt.Errorf("%w: it begins at %d, and the log ends at %d", ErrHoles, own.Epochs.Latest().First, own.Last)
 		}
-		next := streams.Unfence(info.Config)
-		spread, err := streams.SpreadOf(&info.Config)
+		next := logdef.Unfence(info.Config)
+		spread, err := logdef.SpreadOf(&info.Config)
 		if err != nil {
 			return next, err
 		}
-		next.Subjects = streams.Subjects(l.id, topics, spread, l.broker.cfg.Secret)
+		next.Subjects = logdef.Subjects(l.id, topics, spread, l.broker.cfg.Secret)
 		if spread.Several() {
-			next = streams.WithMetadata(next, streams.TopicsKey, streams.Joined(topics))
+			next = logdef.WithMetadata(next, logdef.TopicsKey, logdef.Joined(topics))
 		}
 		return next, nil
 	})
@@ -74,14 +74,14 @@ func (l *CommitLog) Unfence(ctx context.Context, topics []geo.Topic) error {
 
 // Fenced reports whether only an Appender can write the log, which is always true for a replica.
 func (l *CommitLog) Fenced(ctx context.Context) (bool, error) {
-	if l.role == streams.Replica {
+	if l.role == logdef.Replica {
 		return true, nil
 	}
 	info, err := l.info(ctx)
 	if err != nil {
 		return false, err
 	}
-	return streams.IsFenced(&info.Config), nil
+	return logdef.IsFenced(&info.Config), nil
 }
 
 // A backup has an origin's entries as producers sent them, except that restored entries are escaped as in a replica, because they
@@ -96,13 +96,13 @@ func (l *CommitLog) BeginRestore(ctx context.Context, through geo.Offset) error 
 		return fmt.Errorf("restore %s up to %d: %w", l.id, through, err)
 	}
 	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		escaped, err := streams.Escaped(&info.Config)
+		escaped, err := logdef.Escaped(&info.Config)
 		if err != nil {
 			return info.Config, err
 		}
 		escaped = escaped.Add(geo.Range{First: last + 1, Last: through})
 		escaped = escaped.Intersect(geo.Range{First: geo.Offset(info.State.FirstSeq), Last: max(through, last)})
-		return streams.WithMetadata(info.Config, streams.EscapedKey, streams.FormatRanges(escaped)), nil
+		return logdef.WithMetadata(info.Config, logdef.EscapedKey, logdef.FormatRanges(escaped)), nil
 	})
 	if err != nil {
 		return fmt.Errorf("restore %s up to %d: %w", l.id, through, err)
@@ -114,8 +114,8 @@ func (l *CommitLog) BeginRestore(ctx context.Context, through geo.Offset) error 
 func (l *CommitLog) fencedEnd(ctx context.Context) (geo.Offset, error) {
 	if fenced, err := l.Fenced(ctx); err != nil {
 		return 0, err
-	} else if l.role == streams.Replica || !fenced {
-		return 0, fmt.Errorf("%w: it is not a fenced origin", streams.ErrRole)
+	} else if l.role == logdef.Replica || !fenced {
+		return 0, fmt.Errorf("%w: it is not a fenced origin", logdef.ErrRole)
 	}
 	return l.broker.store.End(ctx, l.id)
 }
@@ -128,7 +128,7 @@ func (l *CommitLog) EndRestore(ctx context.Context) error {
 		return fmt.Errorf("finish restoring %s: %w", l.id, err)
 	}
 	err = l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithRangesCut(info.Config, streams.EscapedKey, geo.Range{First: geo.Offset(info.State.FirstSeq), Last: end})
+		return logdef.WithRangesCut(info.Config, logdef.EscapedKey, geo.Range{First: geo.Offset(info.State.FirstSeq), Last: end})
 	})
 	if err != nil {
 		return fmt.Errorf("finish restoring %s: %w", l.id, err)
@@ -142,7 +142,7 @@ func (l *CommitLog) Announced(ctx context.Context) (geo.Offset, error) {
 	if err != nil {
 		return 0, err
 	}
-	escaped, err := streams.Escaped(&info.Config)
+	escaped, err := logdef.Escaped(&info.Config)
 	if err != nil || len(escaped) == 0 {
 		return 0, err
 	}
@@ -156,19 +156,19 @@ func (l *CommitLog) Respread(ctx context.Context, epochs geo.Epochs, s geo.Sprea
 		return fmt.Errorf("change the queue assignment of %s: %w", l.id, err)
 	}
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		if l.role == streams.Replica || !streams.IsFenced(&info.Config) {
-			return info.Config, fmt.Errorf("%w: it is not a fenced origin", streams.ErrRole)
+		if l.role == logdef.Replica || !logdef.IsFenced(&info.Config) {
+			return info.Config, fmt.Errorf("%w: it is not a fenced origin", logdef.ErrRole)
 		}
-		if known := streams.Extent(info).Epochs; !epochs.Extends(known) {
+		if known := logdef.Extent(info).Epochs; !epochs.Extends(known) {
 			return info.Config, fmt.Errorf("%w: %s does not extend %s", geo.ErrEpochs, epochs.Describe(), known.Describe())
 		}
 		var spread, topicList string
 		if s.Several() {
-			spread, topicList = s.String(), streams.Joined(topics)
+			spread, topicList = s.String(), logdef.Joined(topics)
 		}
-		next := streams.WithMetadata(info.Config, streams.EpochsKey, epochs.String())
-		next = streams.WithMetadata(next, streams.SpreadKey, spread)
-		next = streams.WithMetadata(next, streams.TopicsKey, topicList)
+		next := logdef.WithMetadata(info.Config, logdef.EpochsKey, epochs.String())
+		next = logdef.WithMetadata(next, logdef.SpreadKey, spread)
+		next = logdef.WithMetadata(next, logdef.TopicsKey, topicList)
 		return next, nil
 	})
 	if err != nil {

@@ -1,27 +1,22 @@
 package broker
 
 import (
-	"encoding/json"
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/access"
-	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
-
 
 // A JetStream response to a topic bypasses the gate, but not a fence.
 func TestFenceBlocksJetStreamReplies(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	origin := openOrigin(t, b)
 	other := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: other, Topics: []geo.Topic{"other.>"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: other, Topics: []geo.Topic{"other.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	c := connect(t, b)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -20,7 +20,7 @@ func fencedCopiesAgree(t *testing.T, brokers []*Broker) {
 	s, topics := geo.Spread{Queues: 2, Key: 3}, []geo.Topic{"keyed.>"}
 	var queues []*CommitLog
 	for _, id := range s.CommitLogs("KEYED", "us-east") {
-		l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Spread: s, Replicas: len(brokers)})
+		l, err := brokers[0].OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: topics, Spread: s, Replicas: len(brokers)})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -30,7 +30,7 @@ func publishes(c *nats.Conn, subject string) error {
 // It covers existing connections, all forms of topics, and a wildcard subscriber.
 func TestBlockedTopicRejectsPublishes(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: wildTopics})
+	l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: wildTopics})
 	if err != nil {
 		t.Fatal(err)
 	}

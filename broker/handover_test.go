@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/private"
 	"geomq/geo"
@@ -27,7 +27,7 @@ func openClusterWithOrders(t *testing.T) []*Broker {
 	t.Helper()
 	brokers := openCluster(t)
 	for _, b := range brokers {
-		if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -168,7 +168,7 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.Groups = []string{"shipping"} // with a group, all pull requests pass through geomq
 	b := openBroker(t, cfg)
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	results := make(chan error, 100)

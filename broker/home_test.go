@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -22,7 +22,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	var queues []*CommitLog
 	for i, id := range s.CommitLogs(log, "us-east") {
 		home := brokers[i].Name()
-		l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Spread: s, Home: home})
+		l, err := brokers[0].OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: topics, Spread: s, Home: home})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -78,7 +78,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 		var opened *CommitLog
 		await(t, func() bool { // requests fail until the cluster knows that the broker is back
 			var err error
-			opened, err = brokers[1].OpenOrigin(deadline(t), streams.LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
+			opened, err = brokers[1].OpenOrigin(deadline(t), logdef.LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
 			if err != nil && !jsapi.Temporary(err) {
 				t.Fatal(err)
 			}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -82,7 +82,7 @@ func TestRestoredEntriesAreDeduplicated(t *testing.T) {
 
 // retriesAtTheNextLeader checks deduplication across leader changes.
 func retriesAtTheNextLeader(t *testing.T, brokers []*Broker) {
-	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RETRIES", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"retries.>"}, Replicas: len(brokers), Fenced: true}
+	cfg := logdef.LogConfig{ID: geo.CommitLog{Log: "RETRIES", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"retries.>"}, Replicas: len(brokers), Fenced: true}
 	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
 	if err != nil {
 		t.Fatal(err)

@@ -138,7 +138,7 @@ func TestJournalAppendIsConditional(t *testing.T) {
 }
 
 func TestDeletedRecordsAreGone(t *testing.T) {
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), logstore.JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	for i := range 6 {
 		put(t, j, fmt.Sprint("k", i), "x")
 	}
@@ -179,7 +179,7 @@ func TestEachReturnsCallbackError(t *testing.T) {
 // A replica records a long orphaned tail, is killed partway, and repeats it.
 func TestJournalPutAll(t *testing.T) {
 	t.Parallel()
-	j := openJournal(t, openBroker(t, testConfig(t, "us-east")), logstore.JournalConfig{Flush: true})
+	j := openJournal(t, openBroker(t, testConfig(t, "us-east")))
 	const many = 20_000
 	records := func(n int) iter.Seq2[string, []byte] {
 		return func(yield func(string, []byte) bool) {
@@ -274,4 +274,3 @@ func TestOpenJournalRejectsInvalidNames(t *testing.T) {
 		t.Errorf("a journal is listed as a log: %+v, %v", held, err)
 	}
 }
-

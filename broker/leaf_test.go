@@ -22,13 +22,13 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/access/tenants"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
-	"geomq/internal/testkit/natstest"
 	"geomq/internal/testkit/must"
+	"geomq/internal/testkit/natstest"
 )
 
 // leafConfig is testConfig with a leaf node listener.
@@ -139,11 +139,11 @@ func checkClusterLeafs(t *testing.T, brokers []*Broker) {
 	var origin *CommitLog
 	for _, b := range brokers {
 		var err error
-		if origin, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if origin, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	replica, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign, Replicas: 3})
+	replica, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -194,7 +194,7 @@ func TestClientRestrictionsApplyToLeafNodes(t *testing.T) {
 	cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil)) // says why a leaf node was cut off
 	b := openBroker(t, cfg)
 	origin := openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -371,7 +371,7 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
 	openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}

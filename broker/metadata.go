@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 )
 
@@ -18,7 +18,7 @@ import (
 // so callers that open it must check Closed.
 func (l *CommitLog) SetRetired(ctx context.Context, why string) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithMetadata(info.Config, streams.RetiredKey, why), nil
+		return logdef.WithMetadata(info.Config, logdef.RetiredKey, why), nil
 	})
 	if err != nil {
 		return fmt.Errorf("record whether %s is retired: %w", l.id, err)
@@ -30,7 +30,7 @@ func (l *CommitLog) SetRetired(ctx context.Context, why string) error {
 // it completes. Empty values clear the records. It does not fence the log, so callers that open it must check Closed.
 func (l *CommitLog) SetTaken(ctx context.Context, state, why string) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithMetadata(streams.WithMetadata(info.Config, streams.MigrationKey, state), streams.MigrationFenceKey, why), nil
+		return logdef.WithMetadata(logdef.WithMetadata(info.Config, logdef.MigrationKey, state), logdef.MigrationFenceKey, why), nil
 	})
 	if err != nil {
 		return fmt.Errorf("record the migration state of %s: %w", l.id, err)
@@ -44,7 +44,7 @@ func (l *CommitLog) Taken(ctx context.Context) (state, why string, err error) {
 	if err != nil {
 		return "", "", err
 	}
-	return info.Config.Metadata[streams.MigrationKey], info.Config.Metadata[streams.MigrationFenceKey], nil
+	return info.Config.Metadata[logdef.MigrationKey], info.Config.Metadata[logdef.MigrationFenceKey], nil
 }
 
 // Closed returns the reason why the log must stay closed to producers because it is retired or being migrated, or "".
@@ -53,7 +53,7 @@ func (l *CommitLog) Closed(ctx context.Context) (why string, err error) {
 	if err != nil {
 		return "", err
 	}
-	return cmp.Or(info.Config.Metadata[streams.RetiredKey], info.Config.Metadata[streams.MigrationFenceKey]), nil
+	return cmp.Or(info.Config.Metadata[logdef.RetiredKey], info.Config.Metadata[logdef.MigrationFenceKey]), nil
 }
 
 // SetGaps replaces the set of offsets that an operator has accepted as missing here. Offsets before the log's first are
@@ -61,7 +61,7 @@ func (l *CommitLog) Closed(ctx context.Context) (why string, err error) {
 func (l *CommitLog) SetGaps(ctx context.Context, gaps geo.Ranges) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
 		kept := gaps.Intersect(geo.Range{First: geo.Offset(info.State.FirstSeq), Last: ^geo.Offset(0) - 1})
-		return streams.WithMetadata(info.Config, streams.GapsKey, streams.FormatRanges(kept)), nil
+		return logdef.WithMetadata(info.Config, logdef.GapsKey, logdef.FormatRanges(kept)), nil
 	})
 	if err != nil {
 		return fmt.Errorf("set the gaps of %s: %w", l.id, err)
@@ -75,7 +75,7 @@ func (l *CommitLog) Gaps(ctx context.Context) (geo.Ranges, error) {
 	if err != nil {
 		return nil, err
 	}
-	gaps, err := streams.ParseRanges(info.Config.Metadata[streams.GapsKey])
+	gaps, err := logdef.ParseRanges(info.Config.Metadata[logdef.GapsKey])
 	if err != nil {
 		return nil, fmt.Errorf("read the gaps of %s: %w", l.id, err)
 	}
@@ -92,14 +92,14 @@ func (l *CommitLog) Promise(ctx context.Context) (seen, ceiling geo.Offset, err 
 	if err != nil {
 		return 0, 0, err
 	}
-	return streams.PromiseOf(&info.Config)
+	return logdef.PromiseOf(&info.Config)
 }
 
 // Promised records in the cluster that the log has reached seen, and that nothing after ceiling will be acknowledged
 // before the next call returns. The bound is never lowered. After an error either bound may be in effect.
 func (l *CommitLog) Promised(ctx context.Context, seen, ceiling geo.Offset) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithPromise(info.Config, seen, ceiling)
+		return logdef.WithPromise(info.Config, seen, ceiling)
 	})
 	if err != nil {
 		return fmt.Errorf("record the offset bound of %s in the cluster: %w", l.id, err)
@@ -114,13 +114,13 @@ func (l *CommitLog) Doubt(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return info.Config.Metadata[streams.DoubtKey], nil
+	return info.Config.Metadata[logdef.DoubtKey], nil
 }
 
 // Trust records that the possibly lost entries have been restored or skipped.
 func (l *CommitLog) Trust(ctx context.Context) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithMetadata(info.Config, streams.DoubtKey, ""), nil
+		return logdef.WithMetadata(info.Config, logdef.DoubtKey, ""), nil
 	})
 	if err != nil {
 		return fmt.Errorf("mark %s as recovered: %w", l.id, err)
@@ -134,13 +134,13 @@ func (l *CommitLog) Merged(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return info.Config.Metadata[streams.MergedKey], nil
+	return info.Config.Metadata[logdef.MergedKey], nil
 }
 
 // SetMerged durably stores the position of a merged view.
 func (l *CommitLog) SetMerged(ctx context.Context, text string) error {
 	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithMetadata(info.Config, streams.MergedKey, text), nil
+		return logdef.WithMetadata(info.Config, logdef.MergedKey, text), nil
 	})
 	if err != nil {
 		return fmt.Errorf("record the position of %s: %w", l.id, err)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit/must"
 )
@@ -79,12 +79,12 @@ func TestAcceptedGapsPersist(t *testing.T) {
 		t.Fatalf("got %v, %v", gaps, err)
 	}
 	err := l.change(deadline(t), func(info *server.StreamInfo) (server.StreamConfig, error) {
-		return streams.WithMetadata(info.Config, streams.GapsKey, "x"), nil
+		return logdef.WithMetadata(info.Config, logdef.GapsKey, "x"), nil
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if _, err := l.Gaps(deadline(t)); !errors.Is(err, streams.ErrMetadata) {
+	if _, err := l.Gaps(deadline(t)); !errors.Is(err, logdef.ErrMetadata) {
 		t.Fatalf("got %v", err)
 	}
 }

@@ -4,14 +4,14 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 )
 
 // readersMoveAlong checks that a reader follows its queue to another broker.
 func readersMoveAlong(t *testing.T, brokers []*Broker) {
 	id, topics := geo.CommitLog{Log: "WANDERS", Origin: "us-east", Queue: geo.SoleQueue}, []geo.Topic{"wander.>"}
-	l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Home: brokers[0].Name()})
+	l, err := brokers[0].OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: topics, Home: brokers[0].Name()})
 	if err == nil {
 		err = l.Unfence(deadline(t), topics)
 	}

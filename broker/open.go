@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/access"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -19,15 +19,15 @@ import (
 // OpenOrigin opens a log that this region writes, and creates it if necessary. An existing log keeps its queue assignment (see
 // Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If it is not an origin, nothing is
 // changed, and the error is a *jsapi.ConflictError. Several brokers of a cluster may call it concurrently.
-func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*CommitLog, error) {
+func (b *Broker) OpenOrigin(ctx context.Context, cfg logdef.LogConfig) (*CommitLog, error) {
 	if cfg.MaxMsgSize <= 0 {
-		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-streams.Reserve, 1<<30))
+		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-logdef.Reserve, 1<<30))
 	}
-	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-streams.LeastReserve))
-	want := func(cfg streams.LogConfig, fenced bool) server.StreamConfig {
-		s := streams.OfOrigin(cfg, b.cfg.Secret)
+	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-logdef.LeastReserve))
+	want := func(cfg logdef.LogConfig, fenced bool) server.StreamConfig {
+		s := logdef.OfOrigin(cfg, b.cfg.Secret)
 		if fenced {
-			s = streams.Fence(s)
+			s = logdef.Fence(s)
 		}
 		return s
 	}
@@ -35,14 +35,14 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
 	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo) (server.StreamConfig, []string) {
-		if have.Config.Metadata[jsapi.MetaRole] == string(streams.Origin) {
+		if have.Config.Metadata[jsapi.MetaRole] == string(logdef.Origin) {
 			var err error
-			if cfg.Spread, err = streams.SpreadOf(&have.Config); err != nil {
+			if cfg.Spread, err = logdef.SpreadOf(&have.Config); err != nil {
 				return server.StreamConfig{}, []string{err.Error()}
 			}
 		}
 		wanted := want(cfg.Keeping(&have.Config), cfg.Fenced)
-		return streams.Updated(have, &wanted)
+		return logdef.Updated(have, &wanted)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
@@ -51,7 +51,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 }
 
 // HasLimits reports whether an origin has the retention and topics of cfg. One that does not exist yet will have them.
-func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, error) {
+func (b *Broker) HasLimits(ctx context.Context, cfg logdef.LogConfig) (bool, error) {
 	info, err := b.info(ctx, cfg.ID)
 	if errors.Is(err, ErrNoLog) {
 		return true, nil
@@ -66,7 +66,7 @@ func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, er
 // their messages, or a log with several queues would divert them.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Reserve(topics)
-	if info, err := b.store.Info(ctx, id); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
+	if info, err := b.store.Info(ctx, id); err == nil && slices.Equal(logdef.TopicsOf(&info.Config), topics) {
 		return nil
 	}
 	names, err := b.own.Overlapping(ctx, topics)
@@ -79,10 +79,10 @@ func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic
 
 // OpenReplica opens the replica of another region's log, creating it with the first offset cfg.First if necessary. It
 // returns a *ConflictError if the log is not a replica.
-func (b *Broker) OpenReplica(ctx context.Context, cfg streams.ReplicaConfig) (*CommitLog, error) {
-	want := streams.OfReplica(cfg)
+func (b *Broker) OpenReplica(ctx context.Context, cfg logdef.ReplicaConfig) (*CommitLog, error) {
+	want := logdef.OfReplica(cfg)
 	log, err := b.open(ctx, cfg.ID, want, func(have *server.StreamInfo) (server.StreamConfig, []string) {
-		return streams.Updated(have, &want)
+		return logdef.Updated(have, &want)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as replica: %w", cfg.ID, err)
@@ -138,8 +138,8 @@ func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.Strea
 
 // initial returns the definition of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
 func initial(want server.StreamConfig) server.StreamConfig {
-	if want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
-		return streams.Fence(want)
+	if want.Metadata[logdef.SpreadKey] != "" && logdef.HomeOf(want.Placement) != "" {
+		return logdef.Fence(want)
 	}
 	return want
 }
@@ -151,7 +151,7 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 	if err != nil {
 		return nil, err
 	}
-	role, isLog := streams.RoleOf(&info.Config)
+	role, isLog := logdef.RoleOf(&info.Config)
 	if !isLog {
 		return nil, fmt.Errorf("look up %s: %w", id, &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
 	}

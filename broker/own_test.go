@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -217,7 +217,7 @@ func TestOpenOriginNamesOverlappingStream(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, queues := range []int{0, 4} {
-		cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Spread: geo.Spread{Queues: queues, Key: 2}}
+		cfg := logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Spread: geo.Spread{Queues: queues, Key: 2}}
 		_, err := b.OpenOrigin(deadline(t), cfg)
 		if conflict := new(jsapi.ConflictError); !errors.As(err, &conflict) || !slices.ContainsFunc(conflict.Differences, func(d string) bool { return strings.Contains(d, "MINE") }) {
 			t.Errorf("with %d queues: %v", queues, err)

@@ -18,9 +18,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -325,7 +325,7 @@ func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 		}
 		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
 	})
-	large := bytes.Repeat([]byte("x"), DefaultMaxPayload-streams.Reserve-100) // in base64 it exceeds max_payload
+	large := bytes.Repeat([]byte("x"), DefaultMaxPayload-logdef.Reserve-100) // in base64 it exceeds max_payload
 	must.Get(r.js.Publish(deadline(t), "orders.a", large))(t)
 
 	nc := connect(t, followers[0])

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/cluster"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -22,7 +22,7 @@ func TestLogKeepsItsConsumerAndSealsWhenItsCopiesChange(t *testing.T) {
 	t.Parallel()
 	brokers := openCluster(t)
 	names := []string{brokers[0].Name(), brokers[1].Name(), brokers[2].Name()}
-	cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}
+	cfg := logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}
 	l := must.Get(brokers[0].OpenOrigin(deadline(t), cfg))(t)
 	must.NoError(t, l.PutSeal(deadline(t), sealOf(0)))
 	js := must.Get(testkit.JetStream(connect(t, brokers[2])))(t)

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"os"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -16,20 +16,20 @@ import (
 // so that OpenReplica creates an empty log. It returns ErrRole for an origin. Remove is idempotent; repeat it after an
 // error or a crash.
 func (b *Broker) Remove(ctx context.Context, id geo.CommitLog) error {
-	return b.remove(ctx, id, streams.Replica)
+	return b.remove(ctx, id, logdef.Replica)
 }
 
 // RemoveOrigin is Remove for an origin. Entries that have not been replicated are lost.
 func (b *Broker) RemoveOrigin(ctx context.Context, id geo.CommitLog) error {
-	return b.remove(ctx, id, streams.Origin)
+	return b.remove(ctx, id, logdef.Origin)
 }
 
-func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role streams.Role) error {
+func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role logdef.Role) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	defer b.configs.Lock(id.Stream())()
 	if log, err := b.Lookup(ctx, id); err == nil && log.role != role {
-		return fmt.Errorf("remove %s: %w: its role is %s", id, streams.ErrRole, log.role)
+		return fmt.Errorf("remove %s: %w: its role is %s", id, logdef.ErrRole, log.role)
 	} else if err != nil && !errors.Is(err, ErrNoLog) {
 		return err
 	}

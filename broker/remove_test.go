@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/geo"
 )
@@ -70,7 +70,7 @@ func TestRemoveRejectsOrigin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	produce(t, l, unkeyed(1, 3))
-	if err := b.Remove(deadline(t), orders); !errors.Is(err, streams.ErrRole) {
+	if err := b.Remove(deadline(t), orders); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	sameExtent(t, l, 1, 3, 3)

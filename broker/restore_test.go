@@ -5,9 +5,9 @@ import (
 	"fmt"
 	"testing"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logreader"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -168,10 +168,10 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 // Only announced offsets may be written.
 func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
-	if _, err := l.Appender(deadline(t), logstore.AppenderConfig{}); !errors.Is(err, streams.ErrRole) {
+	if _, err := l.Appender(deadline(t), logstore.AppenderConfig{}); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
-	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, streams.ErrRole) {
+	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := l.Fence(deadline(t)); err != nil {
@@ -185,7 +185,7 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), makeEntries(1, 11)); !errors.Is(err, streams.ErrRole) {
+	if err := a.Append(deadline(t), makeEntries(1, 11)); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 10)), a.Settle(deadline(t))); err != nil {
@@ -198,7 +198,7 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 // Appender. That record lies outside the escaped ranges, and must still be read as it was written.
 func TestControlRecordOutsideEscapedRangesReadsUnchanged(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
+	l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
 	if err != nil {
 		t.Fatal(err)
 	}

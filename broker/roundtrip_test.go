@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -83,7 +83,7 @@ func TestReplicaPreservesUnusualMessages(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, testConfig(t, "eu-west"))
 	l := openReplica(t, b, 1)
-	want := strangeEntries(int(b.MaxPayload()) - streams.Reserve)
+	want := strangeEntries(int(b.MaxPayload()) - logdef.Reserve)
 	appendAll(t, l, logstore.AppenderConfig{}, want)
 	sameEntries(t, readTo(t, l, 1, geo.Offset(len(want))), want)
 }
@@ -97,7 +97,7 @@ func TestOriginAndReplicaHaveSameCanonicalEntries(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	for _, e := range strangeEntries(int(origin.broker.MaxPayload()) - streams.Reserve) {
+	for _, e := range strangeEntries(int(origin.broker.MaxPayload()) - logdef.Reserve) {
 		if err := conn.PublishParts(wire.Pub{Subject: e.Subject, Header: e.Header, Body: e.Body}); err != nil {
 			t.Fatal(err)
 		}

@@ -16,7 +16,7 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/log/gate"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/wire"
 	"geomq/geo"
@@ -31,7 +31,7 @@ func openByCustomer(t testing.TB, b *Broker) []*CommitLog {
 	t.Helper()
 	var queues []*CommitLog
 	for _, id := range byCustomer.CommitLogs("ORDERS", "us-east") {
-		l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: []geo.Topic{"orders.>", "paid.*"}, Spread: byCustomer})
+		l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: []geo.Topic{"orders.>", "paid.*"}, Spread: byCustomer})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -192,7 +192,7 @@ func TestRouterRejectsClosedQueueImmediately(t *testing.T) {
 		t.Error("an open queue:", err)
 	}
 	closed("past the gate", gate.QueueSubject+access.Token(secret, fmt.Sprintf("ORDERS over %s at %s", byCustomer, b.cfg.Name))+".orders.x")
-	inner := streams.QueuesPrefix("ORDERS", byCustomer, secret) + queue.Label() + "." + gate.QueueInfix + "orders.x"
+	inner := logdef.QueuesPrefix("ORDERS", byCustomer, secret) + queue.Label() + "." + gate.QueueInfix + "orders.x"
 	if err := c.Publish(inner, nil); err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/embedded"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -17,7 +17,7 @@ func TestRollingSwitchToTLS(t *testing.T) {
 	t.Parallel()
 	identity, cfgs := brokersIdentity(t), clusterConfigs(t)
 	brokers := openBrokers(t, cfgs)
-	if _, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+	if _, err := brokers[0].OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 		t.Fatal(err)
 	}
 	published := 0

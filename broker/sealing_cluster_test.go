@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -37,7 +37,7 @@ func TestSealsInACluster(t *testing.T) {
 func (c sealCluster) open(name geo.LogName, blocks ...geo.Block) *CommitLog {
 	c.Helper()
 	id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := c.brokers[0].OpenReplica(deadline(c.T), streams.ReplicaConfig{ID: id, Replicas: 3})
+	l, err := c.brokers[0].OpenReplica(deadline(c.T), logdef.ReplicaConfig{ID: id, Replicas: 3})
 	must.NoError(c, err)
 	l = atLeader(c.T, c.brokers, l)
 	for _, block := range blocks {
@@ -126,7 +126,7 @@ func (c sealCluster) checkBackup() {
 			yield(nil, err)
 		}
 	}))
-	restored, err := single.brokers[0].OpenReplica(ctx, streams.ReplicaConfig{ID: l.id})
+	restored, err := single.brokers[0].OpenReplica(ctx, logdef.ReplicaConfig{ID: l.id})
 	must.NoError(c, err)
 	single.put(restored, sealOf(701))
 	single.expect(l.id, sealOf(2), sealOf(3), sealOf(700), sealOf(701))

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit/parallel"
@@ -125,7 +125,7 @@ func skipAndHang(data string) {
 		var l *CommitLog
 		var a *logstore.Appender
 		if err == nil {
-			l, err = b.OpenReplica(ctx, streams.ReplicaConfig{ID: geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}})
+			l, err = b.OpenReplica(ctx, logdef.ReplicaConfig{ID: geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}})
 		}
 		if err == nil {
 			a, err = l.Appender(ctx, logstore.AppenderConfig{})
@@ -185,7 +185,7 @@ func TestHoleSurvivesKill(t *testing.T) {
 			if e := extentOf(t, l); e.Last != c.through {
 				t.Errorf("at start %d, %s holds %+v, want the end %d", start, name, e, c.through)
 			}
-			if l, err = b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: id}); err != nil {
+			if l, err = b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id}); err != nil {
 				t.Fatal(err)
 			}
 			if e := extentOf(t, l); e.Last != c.through || e.Entries != uint64(c.entries) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/natstest"
@@ -17,11 +17,11 @@ import (
 
 // The snippet is applied to a server without geomq.
 func TestSnippetRoutesToQueuesOnPlainServer(t *testing.T) {
-	if text, err := streams.Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
+	if text, err := logdef.Snippet("ORDERS", "us-east", []geo.Topic{"orders.>"}, byCustomer, secret); err == nil || !strings.Contains(err.Error(), "use geomq's brokers") {
 		t.Errorf("snippet for a header key: %q, %v", text, err)
 	}
 	s := geo.Spread{Queues: 4, Key: 3}
-	snippet, err := streams.Snippet("ORDERS", "us-east", []geo.Topic{"orders.>", "paid.*"}, s, secret)
+	snippet, err := logdef.Snippet("ORDERS", "us-east", []geo.Topic{"orders.>", "paid.*"}, s, secret)
 	if err != nil {
 		t.Fatal(err)
 	}

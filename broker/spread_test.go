@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/log/gate"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -22,7 +22,7 @@ func spreadOrders(t testing.TB, b *Broker) (geo.Spread, []*CommitLog) {
 	s := geo.Spread{Queues: 4, Key: 3}
 	var queues []*CommitLog
 	for _, id := range s.CommitLogs("ORDERS", "us-east") {
-		l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: []geo.Topic{"orders.>"}, Spread: s})
+		l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: []geo.Topic{"orders.>"}, Spread: s})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	s, queues := spreadOrders(t, b)
 	c, _ := plainClient(t, b)
-	prefix := streams.QueuesPrefix("ORDERS", s, secret)
+	prefix := logdef.QueuesPrefix("ORDERS", s, secret)
 	token := strings.Split(prefix, ".")[2]
 	observer := connect(t, b)
 	received, err := observer.SubscribeSync(">")
@@ -227,7 +227,7 @@ func TestQueueStateSurvivesRestart(t *testing.T) {
 	}
 	other := s
 	other.Queues = 5
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: queues[0].ID(), Topics: []geo.Topic{"orders.>"}, Spread: other}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: queues[0].ID(), Topics: []geo.Topic{"orders.>"}, Spread: other}); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -49,7 +49,7 @@ func (b *Broker) senderStream() server.StreamConfig {
 	cfg := server.StreamConfig{Name: jsapi.SenderStream, Storage: server.FileStorage, Replicas: 1}
 	if b.cfg.clustered() {
 		cfg.Name = cluster.SenderStream(b.cfg.Name)
-		cfg.Placement = streams.PlacementAt(b.cfg.Name)
+		cfg.Placement = logdef.PlacementAt(b.cfg.Name)
 	}
 	cfg.Subjects = []string{"geomq.sender." + cfg.Name} // clients may not publish there
 	return cfg

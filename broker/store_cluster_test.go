@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -56,7 +56,7 @@ func (c *storeCluster) restart(change func(*Config), which ...int) {
 
 func (c *storeCluster) wipe(cfg *Config) { cfg.Data = c.TempDir() }
 
-func (c *storeCluster) open(cfg streams.LogConfig) *CommitLog {
+func (c *storeCluster) open(cfg logdef.LogConfig) *CommitLog {
 	c.Helper()
 	cfg.ID = orders
 	cfg.Topics = ordersTopics
@@ -127,14 +127,14 @@ func (c *storeCluster) checkEachLeader(last geo.Offset) geo.Offset {
 
 func TestClusterServesAfterDisksAreWiped(t *testing.T) {
 	c := newStoreCluster(t)
-	c.open(streams.LogConfig{Replicas: 3})
+	c.open(logdef.LogConfig{Replicas: 3})
 	last := c.checkEachLeader(0)
 
 	c.restart(c.wipe, 0)
 	last = c.checkEachLeader(last)
 
 	c.restart(c.wipe, 0, 1)
-	l := c.open(streams.LogConfig{Replicas: 3})
+	l := c.open(logdef.LogConfig{Replicas: 3})
 	if doubt := must.Get(l.Doubt(deadline(t)))(t); doubt == "" {
 		t.Error("the log is trusted, although most of its copies were lost")
 	}
@@ -148,13 +148,13 @@ func TestClusterServesAfterDisksAreWiped(t *testing.T) {
 	c.checkEachLeader(last)
 
 	c.restart(c.wipe, 0, 1, 2)
-	c.open(streams.LogConfig{Replicas: 3})
+	c.open(logdef.LogConfig{Replicas: 3})
 	c.checkEachLeader(0)
 }
 
 func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {
 	c := newStoreCluster(t)
-	l := c.open(streams.LogConfig{Home: c.brokers[2].Name()})
+	l := c.open(logdef.LogConfig{Home: c.brokers[2].Name()})
 	c.mustPublish(0, 1)
 	must.NoError(t, l.Promised(deadline(t), 1, 100))
 	wantBound := func(want geo.Offset) {
@@ -186,7 +186,7 @@ func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {
 	wantBound(200)
 
 	must.NoError(t, c.brokers[0].RemoveOrigin(deadline(t), orders))
-	l = c.open(streams.LogConfig{Home: c.brokers[2].Name()})
+	l = c.open(logdef.LogConfig{Home: c.brokers[2].Name()})
 	if _, ceiling, err := l.Promise(deadline(t)); err != nil || ceiling != 0 {
 		t.Errorf("a new log has the bound %d, %v", ceiling, err)
 	}
@@ -194,10 +194,10 @@ func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {
 
 func TestInventoryDoesNotWaitForAStoppedBroker(t *testing.T) {
 	c := newStoreCluster(t)
-	c.open(streams.LogConfig{Replicas: 3})
+	c.open(logdef.LogConfig{Replicas: 3})
 	single := geo.CommitLog{Log: "SINGLE", Queue: geo.SoleQueue, Origin: "us-east"}
 	down := c.brokers[2]
-	must.Get(down.OpenOrigin(deadline(t), streams.LogConfig{ID: single, Topics: []geo.Topic{"single"}, Home: down.Name()}))(t)
+	must.Get(down.OpenOrigin(deadline(t), logdef.LogConfig{ID: single, Topics: []geo.Topic{"single"}, Home: down.Name()}))(t)
 	must.Get(c.brokers[0].CommitLogs(deadline(t)))(t)
 	down.Close()
 	must.Eventually(t, time.Minute, func() error {
@@ -221,7 +221,7 @@ func TestInventoryDoesNotWaitForAStoppedBroker(t *testing.T) {
 
 func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
 	c := newStoreCluster(t)
-	l := must.Get(c.brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, Replicas: 3}))(t)
+	l := must.Get(c.brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: orders, Replicas: 3}))(t)
 	all := makeEntries(1, 3000)
 	appendAll(t, l, logstore.AppenderConfig{}, all)
 	await(t, func() bool { return c.brokers[2].OwnCopies()[orders].Last == 3000 })

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -27,7 +27,7 @@ func TestLeaderThatHasNotOpenedALogUsesItsConfirmer(t *testing.T) {
 		cfgs[i].Confirmer = func(geo.CommitLog) publish.Confirmer { return refuser{} }
 	}
 	brokers := openBrokers(t, cfgs)
-	if _, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+	if _, err := brokers[0].OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 		t.Fatal(err)
 	}
 	await(t, func() bool {

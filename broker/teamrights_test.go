@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/client"
 	"geomq/geo"
 	"geomq/geo/users"
@@ -28,7 +28,7 @@ var (
 // withPayments adds a log that no team may use.
 func withPayments(t *testing.T, b *Broker, replicas int) *CommitLog {
 	t.Helper()
-	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: payments, Topics: []geo.Topic{"payments.>"}, Replicas: replicas})
+	l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: payments, Topics: []geo.Topic{"payments.>"}, Replicas: replicas})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -68,7 +68,7 @@ func TestTeamIsLimitedToItsRightsInCluster(t *testing.T) {
 	var origin, other *CommitLog
 	for _, b := range brokers {
 		var err error
-		if origin, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if origin, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 		other = withPayments(t, b, 3)

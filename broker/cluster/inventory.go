@@ -11,8 +11,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -44,7 +44,7 @@ func NewInventory(name string, api *jsapi.Client, store *logstore.Store, roster 
 // Held is a snapshot of one CommitLog in a cluster.
 type Held struct {
 	ID     geo.CommitLog
-	Role   streams.Role
+	Role   logdef.Role
 	Extent geo.Extent
 	// Subjects is the number of distinct subjects among the stored entries.
 	Subjects uint64
@@ -103,15 +103,15 @@ func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 
 // heldBy converts a stream info. It returns false if the stream is not a log.
 func (v *Inventory) heldBy(info *server.StreamInfo) (Held, bool) {
-	role, isLog := streams.RoleOf(&info.Config)
+	role, isLog := logdef.RoleOf(&info.Config)
 	id, err := geo.ParseCommitLog(info.Config.Name)
 	if err != nil || !isLog {
 		return Held{}, false
 	}
-	spread, _ := streams.SpreadOf(&info.Config) // an invalid value is rejected when the log is opened
-	return Held{ID: id, Role: role, Extent: streams.Extent(info), Leader: Leader(info, v.name), Copies: Copies(info, v.name), Spread: spread,
-		Topics: streams.TopicsOf(&info.Config), Retired: info.Config.Metadata[streams.RetiredKey], Taking: info.Config.Metadata[streams.MigrationFenceKey],
-		Fenced: role == streams.Origin && streams.IsFenced(&info.Config), lastSeen: time.Now(),
+	spread, _ := logdef.SpreadOf(&info.Config) // an invalid value is rejected when the log is opened
+	return Held{ID: id, Role: role, Extent: logdef.Extent(info), Leader: Leader(info, v.name), Copies: Copies(info, v.name), Spread: spread,
+		Topics: logdef.TopicsOf(&info.Config), Retired: info.Config.Metadata[logdef.RetiredKey], Taking: info.Config.Metadata[logdef.MigrationFenceKey],
+		Fenced: role == logdef.Origin && logdef.IsFenced(&info.Config), lastSeen: time.Now(),
 		Subjects: uint64(info.State.NumSubjects)}, true
 }
 
@@ -209,7 +209,7 @@ func (v *Inventory) OwnCopies() map[geo.CommitLog]geo.Extent {
 	for _, id := range v.store.Parts() {
 		_, err := geo.ParseCommitLog(id.Stream()) // it fails for a view
 		if info := v.store.CopyInfo(id); err == nil && info != nil {
-			copies[id] = streams.Extent(info)
+			copies[id] = logdef.Extent(info)
 		}
 	}
 	return copies

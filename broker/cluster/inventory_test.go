@@ -6,8 +6,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -32,7 +32,7 @@ func TestLogOfDeadLeaderIsListedWithNewestKnownEnd(t *testing.T) {
 			api := jsapi.New(jsapi.Config{Server: func() *server.Server { return nil }})
 			v := NewInventory("a", api, logstore.New(logstore.Config{}), nil, fixedReports{id: c.report})
 			v.cache.logs = map[geo.CommitLog]Held{
-				id: {ID: id, Role: streams.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, lastSeen: responded},
+				id: {ID: id, Role: logdef.Origin, Leader: "b", Extent: geo.Extent{First: 1, Last: 10}, lastSeen: responded},
 			}
 			for query := 1; query <= 2; query++ {
 				listed := v.merge([]geo.CommitLog{id}, nil) // no broker responds

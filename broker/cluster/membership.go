@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -133,7 +133,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 		}
 		managed := cfg.Metadata[jsapi.MetaRole] != "" || cfg.Metadata[jsapi.MetaBucket] != ""
 		found = append(found, jsapi.Assignment{
-			Account: account, Stream: cfg.Name, Replicas: cfg.Replicas, Home: streams.HomeOf(cfg.Placement), OfClient: !managed,
+			Account: account, Stream: cfg.Name, Replicas: cfg.Replicas, Home: logdef.HomeOf(cfg.Placement), OfClient: !managed,
 			Moving: info.Cluster.Desired != nil,
 		})
 	})

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -52,7 +52,7 @@ func (m Membership) logsAt(ctx context.Context, member jsapi.Member) (found []js
 		isThere := slices.ContainsFunc(copies, func(c Copy) bool { return c.Broker == member.Name })
 		if isThere && len(copies) < len(m.roster.Brokers()) {
 			cfg := &info.Config
-			found = append(found, jsapi.Assignment{Account: datadir.AppAccount, Stream: cfg.Name, Replicas: cfg.Replicas, Home: streams.HomeOf(cfg.Placement)})
+			found = append(found, jsapi.Assignment{Account: datadir.AppAccount, Stream: cfg.Name, Replicas: cfg.Replicas, Home: logdef.HomeOf(cfg.Placement)})
 		}
 	}
 	return found, nil

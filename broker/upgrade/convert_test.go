@@ -26,9 +26,9 @@ import (
 
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/cursors/statelog"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
@@ -82,7 +82,7 @@ func (b *oldBroker) renameAccount(from, to string) {
 }
 
 func (b *oldBroker) create(name, role string, subjects ...string) jetstream.Stream {
-	cfg := jetstream.StreamConfig{Name: name, Subjects: subjects, Metadata: map[string]string{jsapi.MetaRole: role, streams.EpochsKey: "1:0:1", streams.EscapedKey: "2-2"}}
+	cfg := jetstream.StreamConfig{Name: name, Subjects: subjects, Metadata: map[string]string{jsapi.MetaRole: role, logdef.EpochsKey: "1:0:1", logdef.EscapedKey: "2-2"}}
 	return must.Get(b.js.CreateStream(b.t.Context(), cfg))(b.t)
 }
 
@@ -183,7 +183,7 @@ func TestConversionKeepsLogsSealsAndJournals(t *testing.T) {
 		t.Errorf("the restored entry is not canonical: %+v", e)
 	}
 	info := must.Get(store.Info(ctx, orders))(t)
-	if !info.Created.Equal(b.orders.CachedInfo().Created) || info.Config.Metadata[streams.EscapedKey] != "2-2" || info.Config.Metadata[streams.DoubtKey] != "" {
+	if !info.Created.Equal(b.orders.CachedInfo().Created) || info.Config.Metadata[logdef.EscapedKey] != "2-2" || info.Config.Metadata[logdef.DoubtKey] != "" {
 		t.Errorf("the log was created at %s, and has the metadata %v", info.Created, info.Config.Metadata)
 	}
 	if seals := must.Get(store.Seals(orders).Seals(ctx, 0, 100))(t); len(seals) != 1 || seals[0].Digest != seal.Digest {
@@ -217,7 +217,7 @@ func TestDamageStaysDamage(t *testing.T) {
 	if got, want := describe(t, store), "2=<2> 4=<4> damage:1 damage:3"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if doubt := must.Get(store.Info(t.Context(), orders))(t).Config.Metadata[streams.DoubtKey]; doubt == "" || !slices.Equal(lost, []geo.CommitLog{orders}) {
+	if doubt := must.Get(store.Info(t.Context(), orders))(t).Config.Metadata[logdef.DoubtKey]; doubt == "" || !slices.Equal(lost, []geo.CommitLog{orders}) {
 		t.Errorf("offset 5 could be reused: the log's doubt is %q, and %v were reported", doubt, lost)
 	}
 }
@@ -444,7 +444,7 @@ func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 		inventories := map[string]*inventory{}
 		for i, of := range c.copies {
 			own := &streamCopy{Name: orders.Stream(), Broker: string(rune('a' + i))}
-			own.Config = streams.OfOrigin(streams.LogConfig{ID: orders, Replicas: 3}, nil)
+			own.Config = logdef.OfOrigin(logdef.LogConfig{ID: orders, Replicas: 3}, nil)
 			own.Contents = filestore.Contents{Offsets: geo.Range{First: 1, Last: geo.Offset(of.last)}, Messages: uint64(of.messages), End: geo.Offset(of.end), CorruptTail: of.corruptTail}
 			if !of.older {
 				own.Created = time.Unix(1, 0)

@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/cursors"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade/filestore"
 	"geomq/broker/upgrade/patches"
@@ -124,7 +124,7 @@ func (p *plan) logImage(name string, unclean bool) (logstore.Image, error) {
 	})
 	image := logstore.Image{Config: newest.Config, Created: best.Created, Offsets: best.Offsets, Unclean: unclean}
 	image.Damaged = geo.Minus(best.Damaged, explained(&newest.Config))
-	if role, _ := streams.RoleOf(&image.Config); role == streams.Origin {
+	if role, _ := logdef.RoleOf(&image.Config); role == logdef.Origin {
 		image.Unclean = unclean || p.lacksTail(name) || (p.mayLackTails && image.Config.Replicas > 1)
 	}
 	stored, err := cursors.DecodeStored(best.Created, p.cursors[name])
@@ -142,8 +142,8 @@ func (p *plan) logImage(name string, unclean bool) (logstore.Image, error) {
 
 // explained returns the offsets for whose absence a log's metadata has a reason. Invalid metadata explains nothing.
 func explained(cfg *server.StreamConfig) geo.Ranges {
-	epochs, _ := geo.ParseEpochs(cfg.Metadata[streams.EpochsKey])
-	accepted, _ := streams.ParseRanges(cfg.Metadata[streams.GapsKey])
+	epochs, _ := geo.ParseEpochs(cfg.Metadata[logdef.EpochsKey])
+	accepted, _ := logdef.ParseRanges(cfg.Metadata[logdef.GapsKey])
 	return geo.Reasons{Epochs: epochs, Accepted: accepted}.Explained()
 }
 

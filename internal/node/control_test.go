@@ -13,8 +13,8 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/entry"
@@ -203,7 +203,7 @@ func (w *deployment) replace(region geo.Region, id geo.CommitLog, held []entry.E
 	if err := b.Remove(ctx, id); err != nil {
 		w.t.Fatal(err)
 	}
-	log, err := b.OpenReplica(ctx, streams.ReplicaConfig{ID: id, First: first})
+	log, err := b.OpenReplica(ctx, logdef.ReplicaConfig{ID: id, First: first})
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -230,7 +230,7 @@ func TestSparseControlLogIsReadQuickly(t *testing.T) {
 	w := newDeployment(t, nil, "us-east")
 	b := w.nodes["us-east"].Broker()
 	id := geo.ControlLog("elsewhere")
-	log, err := b.OpenReplica(t.Context(), streams.ReplicaConfig{ID: id, First: 1})
+	log, err := b.OpenReplica(t.Context(), logdef.ReplicaConfig{ID: id, First: 1})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
@@ -33,7 +33,7 @@ func TestExcludedRegionIsDeniedLog(t *testing.T) {
 
 	// A replica that an earlier version allowed can be removed.
 	log := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
-	if _, err := w.nodes["ap-south"].Broker().OpenReplica(t.Context(), streams.ReplicaConfig{ID: log}); err != nil {
+	if _, err := w.nodes["ap-south"].Broker().OpenReplica(t.Context(), logdef.ReplicaConfig{ID: log}); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := w.removeLog("ap-south", api.RemoveLogRequest{Log: "ORDERS@us-east"}); err != nil {

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/sys"
@@ -28,7 +28,7 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 		if err := w.nodes[slave].Broker().RemoveOrigin(t.Context(), orders); err != nil {
 			return err
 		}
-		_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), streams.ReplicaConfig{ID: orders}) // a replica is in its place
+		_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), logdef.ReplicaConfig{ID: orders}) // a replica is in its place
 		return err
 	})
 	if err != nil {

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -26,11 +26,11 @@ const (
 const limitsTask = "apply the retention and topics of a log"
 
 // keep returns what protects the log's stream from this node's file, or nil if no other file applies to it.
-func (w *worker) keep(log *configs.Log) *streams.Keep {
+func (w *worker) keep(log *configs.Log) *logdef.Keep {
 	if w.shared.Role.Alone() || w.ID.Control() || log.Home != "" {
 		return nil
 	}
-	keep := &streams.Keep{Taken: w.shared.Settings.Current().TopicsExcept(log.Name)}
+	keep := &logdef.Keep{Taken: w.shared.Settings.Current().TopicsExcept(log.Name)}
 	if log.Copies > 0 { // otherwise they follow broker.brokers, which package topology checks
 		keep.Copies = w.shared.Config.Broker.Copies()
 	}
@@ -89,7 +89,7 @@ func (w *worker) prepareCopy(ctx context.Context) {
 }
 
 // updateStream applies cfg to the log's existing stream.
-func (w *worker) updateStream(ctx context.Context, cfg streams.LogConfig) error {
+func (w *worker) updateStream(ctx context.Context, cfg logdef.LogConfig) error {
 	cfg.Guarded = cfg.Guarded || cfg.Fenced
 	cfg.Fenced = false // a master's open log must stay open
 	_, err := w.shared.Broker.OpenOrigin(ctx, cfg)

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 )
@@ -24,5 +24,5 @@ func Mapping(cfg *configs.Config, name geo.LogName) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	return streams.Snippet(name, cfg.Region, log.Topics, log.Spread(), key)
+	return logdef.Snippet(name, cfg.Region, log.Topics, log.Spread(), key)
 }

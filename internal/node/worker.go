@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -104,7 +104,7 @@ func (w *worker) serve(ctx context.Context) {
 }
 
 // originConfig returns the desired configuration of the log's stream.
-func (w *worker) originConfig() streams.LogConfig {
+func (w *worker) originConfig() logdef.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
 	sharedDataLog := w.shared.Role.SharesStreams() && !w.ID.Control()
 	// At the start, the topics of all logs are blocked until their recovery. Those of a log that a reload has added are not.
@@ -122,7 +122,7 @@ func (w *worker) originConfig() streams.LogConfig {
 	if deadletters.IsLog(&w.Config) {
 		largest = int32(min(deadletters.Largest(w.shared.Config), 1<<30))
 	}
-	return streams.LogConfig{
+	return logdef.LogConfig{
 		ID: w.ID, MaxMsgSize: largest, Topics: limits.Topics, Spread: w.queue.Spread(), Guarded: guarded,
 		Replicas: w.shared.Configured.CopiesOf(limits), Keep: w.keep(&limits),
 		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,

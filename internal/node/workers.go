@@ -6,7 +6,7 @@ import (
 	"slices"
 	"sync"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/messaging/queues"
@@ -154,11 +154,11 @@ func (s *workerSet) Former(log *logs.Log) bool {
 	return w == nil || w.queue.Former()
 }
 
-func (s *workerSet) OriginConfig(log *logs.Log) (streams.LogConfig, error) {
+func (s *workerSet) OriginConfig(log *logs.Log) (logdef.LogConfig, error) {
 	if w := s.of(log.ID); w != nil {
 		return w.originConfig(), nil
 	}
-	return streams.LogConfig{}, errDropped(log.ID)
+	return logdef.LogConfig{}, errDropped(log.ID)
 }
 
 func (s *workerSet) LinkPaused(log *logs.Log) bool {

@@ -47,16 +47,13 @@ var privateUsers = []string{
 	"geomq/broker/server/datadir",      // files of a stopped server
 	"geomq/broker/access",              // the connection of a rejected client
 	"geomq/broker/server/backpressure", // the buffers of connections and queues
-	"geomq/broker/log/blocks",          // block files
 	"geomq/broker/cluster",             // Raft groups
 	"geomq/broker/consume/consumers",   // the names and Raft groups of parts
 	"geomq/broker/consume/cursors",     // the checks of a consumer's settings
-	"geomq/broker/log/jsstore",         // the store from which parts are read
 	"geomq/broker/upgrade",             // the state of old consumers
 	"geomq/broker/server/embedded",     // the server and its accounts
 	"geomq/broker/log/gate",            // subscriptions, while embedded starts the server
 	"geomq/broker/server/jsapi",        // local answers to requests of the JetStream API
-	"geomq/broker/log/storage",         // the entries of logs
 }
 
 // foreign lists the layers that may import each third-party library.

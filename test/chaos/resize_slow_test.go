@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
@@ -171,7 +171,7 @@ func (l resizeLab) expectRest(js jetstream.JetStream, stream string) {
 func (l resizeLab) createStreamAt(js jetstream.JetStream, node string) (name string) {
 	cfg := jetstream.StreamConfig{Name: "OWN"}
 	if node != "" {
-		cfg.Placement = &jetstream.Placement{Tags: streams.PlacementAt(node).Tags}
+		cfg.Placement = &jetstream.Placement{Tags: logdef.PlacementAt(node).Tags}
 	}
 	testkit.Await(l.t, time.Minute, func(ctx context.Context) error {
 		_, err := js.CreateStream(ctx, cfg)

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
@@ -63,7 +63,7 @@ func withLogs(t *testing.T, b *broker.Broker) *broker.Broker {
 	c := login(t, b, "")
 	for stream, prefix := range map[string]string{orders: "orders.", payments: "payments."} {
 		id := must.Get(geo.ParseCommitLog(stream))(t)
-		must.Get(b.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(prefix + ">")}}))(t)
+		must.Get(b.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: []geo.Topic{geo.Topic(prefix + ">")}}))(t)
 		c.wantStored(prefix+"first", 1)
 	}
 	return b

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit/must"
@@ -74,7 +74,7 @@ func TestBlockedClientStreamsCanStillBePurged(t *testing.T) {
 	}
 }
 
-var bucketLog = streams.LogConfig{
+var bucketLog = logdef.LogConfig{
 	ID:     geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"},
 	Topics: []geo.Topic{"$KV.conf.>"}, History: 1, First: 100,
 }
@@ -108,7 +108,7 @@ func TestReplicatedBucketDoesNotReplaceAClientsBucket(t *testing.T) {
 	must.Get(c.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "conf"}))(t)
 	id := bucketLog.ID
 	id.Origin = "eu-west"
-	must.Get(b.OpenReplica(ctx, streams.ReplicaConfig{ID: id, History: 1}))(t)
+	must.Get(b.OpenReplica(ctx, logdef.ReplicaConfig{ID: id, History: 1}))(t)
 
 	var conflict *jsapi.ConflictError
 	if err := b.Buckets().Open(ctx, id); !errors.As(err, &conflict) {

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -73,7 +73,7 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 			return err
 		}
 	}
-	unfenced := streams.Unfence(source.Config) // a newly arrived log is fenced, which suspends its limits
+	unfenced := logdef.Unfence(source.Config) // a newly arrived log is fenced, which suspends its limits
 	if err := b.API.Create(ctx, stream(bucket, &unfenced, source.Created)); err != nil {
 		return err
 	}

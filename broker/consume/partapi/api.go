@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -131,7 +131,7 @@ func (a *API) complete(id geo.CommitLog, info *server.StreamInfo, state server.S
 	metadata := map[string]string{}
 	maps.Copy(metadata, info.Config.Metadata)
 	if a.Reader.api.Parts != nil {
-		delete(metadata, streams.EscapedKey) // an origin returns all entries as their producers have sent them
+		delete(metadata, logdef.EscapedKey) // an origin returns all entries as their producers have sent them
 	}
 	maps.Copy(metadata, a.Annotations.Metadata(id))
 	info.Config.Metadata = metadata

@@ -38,7 +38,7 @@ func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, awa
 			Log: log, Topic: topics[0], Spread: s,
 			InPrefix: in, ReplyPrefix: RoutedSubject + "replies." + strings.TrimPrefix(in, QueueSubject),
 			OutPrefix: QueuesPrefix(log, s, g.cfg.Token),
-			Server: g.cfg.Server, Account: datadir.AppAccount, Wire: g.cfg.Wire, Logger: g.cfg.Log,
+			Server:    g.cfg.Server, Account: datadir.AppAccount, Wire: g.cfg.Wire, Logger: g.cfg.Log,
 		}))
 	}
 	r := g.routers[at]

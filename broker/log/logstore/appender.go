@@ -8,7 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -51,7 +51,7 @@ func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg AppenderConf
 		return nil, fmt.Errorf("append to %s: %w", id, err)
 	}
 	a := &Appender{store: s, id: id, onApplied: cfg.OnApplied}
-	if a.through, err = streams.WritableThrough(&info.Config, cfg.Last); err != nil {
+	if a.through, err = logdef.WritableThrough(&info.Config, cfg.Last); err != nil {
 		return nil, fmt.Errorf("append to %s: %w", id, err)
 	}
 	if !info.State.LastTime.IsZero() {
@@ -63,7 +63,7 @@ func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg AppenderConf
 }
 
 // Append stores entries, which the caller may reuse after it returns. It writes nothing if their offsets do not continue the log
-// (*SequenceError), or were not announced for a fenced origin (streams.ErrRole). Any other error stops the Appender, and
+// (*SequenceError), or were not announced for a fenced origin (logdef.ErrRole). Any other error stops the Appender, and
 // some of the entries may have been stored.
 func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 	a.mu.Lock()
@@ -75,7 +75,7 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 		}
 	}
 	if end := next + geo.Offset(len(entries)) - 1; len(entries) > 0 && end > a.through {
-		return fmt.Errorf("append to %s: %w: offset %d was not announced by BeginRestore, only up to %d is", a.id, streams.ErrRole, end, a.through)
+		return fmt.Errorf("append to %s: %w: offset %d was not announced by BeginRestore, only up to %d is", a.id, logdef.ErrRole, end, a.through)
 	}
 	for len(entries) > 0 {
 		batch := a.stamp(entries)

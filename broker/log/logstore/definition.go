@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
@@ -44,7 +44,7 @@ func (c *definitionCache) of(info *shard.Info) (*server.StreamConfig, error) {
 	}
 	decoded := &cachedDefinition{text: text}
 	if err := json.Unmarshal([]byte(text), &decoded.config); err != nil {
-		return nil, fmt.Errorf("%w: the definition of %s: %w", streams.ErrMetadata, info.ID, err)
+		return nil, fmt.Errorf("%w: the definition of %s: %w", logdef.ErrMetadata, info.ID, err)
 	}
 	c.logs.Store(info.ID, decoded)
 	return &decoded.config, nil
@@ -63,15 +63,15 @@ func (s *Store) define(have *shard.Info, next *server.StreamConfig) engine.Reque
 
 // partConfig returns the settings of a definition that the engine applies.
 func (s *Store) partConfig(id geo.CommitLog, definition *server.StreamConfig) shard.Config {
-	role, _ := streams.RoleOf(definition)
+	role, _ := logdef.RoleOf(definition)
 	cfg := shard.Config{
-		Replica: role == streams.Replica,
-		Fenced:  streams.IsFenced(definition),
-		History: int(max(streams.Unfence(*definition).MaxMsgsPer, 0)),
+		Replica: role == logdef.Replica,
+		Fenced:  logdef.IsFenced(definition),
+		History: int(max(logdef.Unfence(*definition).MaxMsgsPer, 0)),
 		Lazy:    s.cfg.Lazy != nil && s.cfg.Lazy(id),
 		Raw:     s.cfg.Compressed != nil && !s.cfg.Compressed(id),
 	}
-	if role == streams.Origin {
+	if role == logdef.Origin {
 		cfg.DedupeWindow = definition.Duplicates
 	}
 	return cfg
@@ -85,7 +85,7 @@ func (s *Store) placementOf(id geo.CommitLog, definition *server.StreamConfig) e
 	case id.Control():
 		return engine.Placement{Copies: engine.Everywhere}
 	}
-	return engine.Placement{Copies: max(definition.Replicas, 1), Broker: streams.HomeOf(definition.Placement)}
+	return engine.Placement{Copies: max(definition.Replicas, 1), Broker: logdef.HomeOf(definition.Placement)}
 }
 
 // Create creates a log that begins at definition.FirstSeq, unless it exists. The definition is stored last, so a log is complete once
@@ -153,13 +153,13 @@ func (s *Store) tryChange(ctx context.Context, id geo.CommitLog, edit func(*serv
 	if err != nil {
 		return err
 	}
-	wasInDoubt := info.Config.Metadata[streams.DoubtKey] != ""
+	wasInDoubt := info.Config.Metadata[logdef.DoubtKey] != ""
 	next, err := edit(info)
 	if err != nil {
 		return err
 	}
-	trusted := wasInDoubt && next.Metadata[streams.DoubtKey] == ""
-	next = streams.WithMetadata(next, streams.DoubtKey, "")
+	trusted := wasInDoubt && next.Metadata[logdef.DoubtKey] == ""
+	next = logdef.WithMetadata(next, logdef.DoubtKey, "")
 	r := s.define(&have.Info, &next)
 	if trusted {
 		r.Epoch = 1 // the caller has skipped the offsets that may have been used

@@ -3,7 +3,7 @@
 //	s := logstore.New(cfg)
 //	err := s.Start(ctx)
 //	err = s.Create(ctx, id, definition)
-//	appender, err := s.Appender(ctx, id, storage.AppenderConfig{Last: last})
+//	appender, err := s.Appender(ctx, id, logstore.AppenderConfig{Last: last})
 //	store, err := s.Open(id)
 //
 // # Definitions

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/part"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -145,7 +145,7 @@ func damageError(id geo.CommitLog, r geo.Range) error {
 
 // supersededIn returns the offsets of d that exceed the history of a bucket's log, and that compaction has not removed yet.
 func supersededIn(local part.Store, d *Description) (geo.Ranges, error) {
-	history := int(streams.Unfence(d.Config).MaxMsgsPer)
+	history := int(logdef.Unfence(d.Config).MaxMsgsPer)
 	if history <= 0 || engine.IsAuxiliary(partOf(d.Config.Name)) {
 		return nil, nil
 	}

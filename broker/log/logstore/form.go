@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -58,10 +58,10 @@ func FormOf(cfg *server.StreamConfig) (Form, error) {
 	f := Form{role: saved.Role(cfg.Metadata[jsapi.MetaRole]), control: id.Control()}
 	isAuxiliary := f.role == saved.Seals || f.role == saved.Journal
 	if (!f.isLog() && !isAuxiliary) || isAuxiliary != engine.IsAuxiliary(id) {
-		return f, fmt.Errorf("%w: %s has the role %q", streams.ErrMetadata, cfg.Name, f.role)
+		return f, fmt.Errorf("%w: %s has the role %q", logdef.ErrMetadata, cfg.Name, f.role)
 	}
 	var err error
-	f.escaped, err = streams.Escaped(cfg)
+	f.escaped, err = logdef.Escaped(cfg)
 	return f, err
 }
 

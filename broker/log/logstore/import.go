@@ -14,7 +14,7 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"geomq/broker/consume/cursors/statelog"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
@@ -67,8 +67,8 @@ func (s *Store) Import(ctx context.Context, image Image, messages Messages) erro
 	}
 	image.Config.Metadata = maps.Clone(image.Config.Metadata)
 	maps.DeleteFunc(image.Config.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, "_nats.") })
-	if image.Config.Metadata[streams.DoubtKey] != "" { // the engine has its own mark for that
-		delete(image.Config.Metadata, streams.DoubtKey)
+	if image.Config.Metadata[logdef.DoubtKey] != "" { // the engine has its own mark for that
+		delete(image.Config.Metadata, logdef.DoubtKey)
 		image.Unclean = true
 	}
 	w := &importer{store: s, id: partOf(image.Config.Name), image: image, form: form, digest: xxh3.New()}

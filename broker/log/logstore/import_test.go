@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -31,7 +31,7 @@ func yielding(messages []entry.Entry, err error) Messages {
 }
 
 func originImage(offsets geo.Range) Image {
-	return Image{Config: streams.OfOrigin(streams.LogConfig{ID: testLog}, nil), Created: time.Unix(7, 0), Offsets: offsets, Version: "1"}
+	return Image{Config: logdef.OfOrigin(logdef.LogConfig{ID: testLog}, nil), Created: time.Unix(7, 0), Offsets: offsets, Version: "1"}
 }
 
 func TestImportResumesAndVerifiesWhatItFinds(t *testing.T) {
@@ -79,7 +79,7 @@ func TestExportReturnsTheImportedMessagesAndTheirDamage(t *testing.T) {
 	ctx := t.Context()
 	s := startAlone(t)
 	image := originImage(geo.Range{First: 3, Last: 9})
-	image.Config = streams.WithMetadata(image.Config, streams.EscapedKey, "7-7")
+	image.Config = logdef.WithMetadata(image.Config, logdef.EscapedKey, "7-7")
 	image.Damaged = geo.Ranges{{First: 3, Last: 4}, {First: 8, Last: 8}}
 	all := sized(time.Now().Add(-time.Hour), 1, 2, 3, 4, 5, 6, 7)
 	escaped := &all[6]

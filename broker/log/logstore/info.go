@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -56,7 +56,7 @@ func (s *Store) infoOf(state *engine.State) (*server.StreamInfo, error) {
 	info.Config.Subjects = slices.Clone(definition.Subjects)
 	info.Config.Metadata = maps.Clone(definition.Metadata)
 	if state.Unclean && !state.Config.Replica {
-		info.Config.Metadata[streams.DoubtKey] = "shard " + state.Shard
+		info.Config.Metadata[logdef.DoubtKey] = "shard " + state.Shard
 	}
 	if s.Clustered() {
 		info.Cluster = s.clusterInfoOf(state)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
@@ -35,7 +35,7 @@ type Placement struct {
 
 // Placement returns the Placement of a log with a definition.
 func (s *Store) Placement(id geo.CommitLog, definition *server.StreamConfig) Placement {
-	return Placement{store: s, id: id, home: streams.HomeOf(definition.Placement)}
+	return Placement{store: s, id: id, home: logdef.HomeOf(definition.Placement)}
 }
 
 // Home returns the broker to which that definition pins the log's only copy, or "".
@@ -65,7 +65,7 @@ func (p Placement) Move(ctx context.Context, to string) error {
 		case !slices.Contains(p.store.brokers(), to):
 			return info.Config, fmt.Errorf("the cluster has only the brokers %q", p.store.brokers())
 		}
-		info.Config.Placement = streams.PlacementAt(to)
+		info.Config.Placement = logdef.PlacementAt(to)
 		return info.Config, nil
 	}
 	err := jsapi.Retry(ctx, func() error { return p.store.Change(ctx, p.id, pin) })
@@ -93,7 +93,7 @@ func (p Placement) tryMoveCopy(ctx context.Context, from, to string) error {
 		return err
 	}
 	definition, _ := s.definitions.of(&have.Info) // it is nil unless the part is a log
-	isPinned := definition != nil && definition.Replicas == 1 && streams.HomeOf(definition.Placement) != ""
+	isPinned := definition != nil && definition.Replicas == 1 && logdef.HomeOf(definition.Placement) != ""
 	isSingle := have.Term == 0
 	brokers := slices.Clone(s.brokersOf(have.Shard))
 	switch i := slices.Index(brokers, from); {

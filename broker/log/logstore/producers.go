@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/publish"
 	"geomq/broker/store/shard"
@@ -37,8 +37,8 @@ func (p producers) Part(info shard.Info) publish.Part {
 	if elected := p.store.cfg.Elected; elected != nil && p.store.Clustered() { // the engine asks for all parts in each new term
 		elected(info.ID)
 	}
-	topics := streams.TopicsOf(definition)
-	spread, err := streams.SpreadOf(definition)
+	topics := logdef.TopicsOf(definition)
+	spread, err := logdef.SpreadOf(definition)
 	if len(topics) == 0 || err != nil { // the log cannot be opened with that error
 		return publish.Part{}
 	}
@@ -69,7 +69,7 @@ func (s *Store) AwaitProducers(ctx context.Context) {
 // messages twice. It knows the logs of which this broker has a copy.
 func (s *Store) checkOverlap(id geo.CommitLog, before, next *server.StreamConfig) error {
 	e := s.engine.Load()
-	if e == nil || len(streams.TopicsOf(next)) == 0 || slices.Equal(before.Subjects, next.Subjects) {
+	if e == nil || len(logdef.TopicsOf(next)) == 0 || slices.Equal(before.Subjects, next.Subjects) {
 		return nil
 	}
 	var wanted geo.Topics
@@ -83,7 +83,7 @@ func (s *Store) checkOverlap(id geo.CommitLog, before, next *server.StreamConfig
 		}
 		if slices.ContainsFunc(other.Subjects, func(subject string) bool { return wanted.Overlaps(geo.Topic(subject)) }) {
 			return &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{
-				fmt.Sprintf("%s already captures some of its topics %q", info.ID, streams.TopicsOf(next))}}
+				fmt.Sprintf("%s already captures some of its topics %q", info.ID, logdef.TopicsOf(next))}}
 		}
 	}
 	return nil

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -134,7 +134,7 @@ func (s *Store) Recover(ctx context.Context, id geo.CommitLog) (Loss, error) {
 	if err != nil {
 		return Loss{}, err
 	}
-	earlier, _ := streams.ParseRanges(state.Metadata[lossKey]) // it has been formatted here
+	earlier, _ := logdef.ParseRanges(state.Metadata[lossKey]) // it has been formatted here
 	loss := Loss{Records: earlier, Tail: state.Unclean}
 	lost, err := s.Lost(ctx, id)
 	if err != nil || len(lost) == 0 {
@@ -144,7 +144,7 @@ func (s *Store) Recover(ctx context.Context, id geo.CommitLog) (Loss, error) {
 	if IsSeals(id) {
 		lost = geo.Ranges{{First: lost[0].First, Last: math.MaxInt64 - 1}}
 	}
-	return loss, s.do(ctx, engine.Request{Part: id, Metadata: map[string]string{lossKey: streams.FormatRanges(loss.Records)}, Delete: lost})
+	return loss, s.do(ctx, engine.Request{Part: id, Metadata: map[string]string{lossKey: logdef.FormatRanges(loss.Records)}, Delete: lost})
 }
 
 // Unclean reports whether this broker leads a part that may have lost acknowledged changes. That lasts until Recovered is called.

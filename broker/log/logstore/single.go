@@ -11,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
@@ -54,7 +54,7 @@ func (s *Store) fenceSingleCopies(ctx context.Context, e *engine.Engine) error {
 		}
 		ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 		defer cancel()
-		r := s.define(&info, new(streams.Fence(*definition)))
+		r := s.define(&info, new(logdef.Fence(*definition)))
 		r.NoWait = true // it has no subscriptions, and the server may not be running yet
 		return e.Do(ctx, r)
 	})
@@ -111,9 +111,9 @@ func decodeSaved(id geo.CommitLog, text string) (definition server.StreamConfig,
 		err = json.Unmarshal(saved.Definition, &definition)
 	}
 	if err != nil {
-		return definition, 0, fmt.Errorf("%w: the saved definition of %s: %w", streams.ErrMetadata, id, err)
+		return definition, 0, fmt.Errorf("%w: the saved definition of %s: %w", logdef.ErrMetadata, id, err)
 	}
-	return streams.Fence(definition), saved.Revision, nil
+	return logdef.Fence(definition), saved.Revision, nil
 }
 
 // defineNew returns the request that gives a new part its definition. If the part replaces a lost one, that is the saved definition, at
@@ -171,7 +171,7 @@ func (s *Store) restoreDefinition(ctx context.Context, id geo.CommitLog, text st
 		}
 		return jsapi.ErrNotYet
 	case s.Keeps(id): // the directory has it here
-	case streams.HomeOf(saved.Placement) != s.cfg.Name, slices.Contains(s.Names(), id):
+	case logdef.HomeOf(saved.Placement) != s.cfg.Name, slices.Contains(s.Names(), id):
 		return nil
 	}
 	if s.cfg.TailLost != nil {

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/cursors/statelog"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/engine"
@@ -56,7 +56,7 @@ func startAlone(t *testing.T) *Store {
 // startWithReplica is like startAlone, and creates an empty replica of testLog.
 func startWithReplica(t *testing.T) *Store {
 	s := startAlone(t)
-	must.NoError(t, s.Create(t.Context(), testLog, streams.OfReplica(streams.ReplicaConfig{ID: testLog}, []byte("secret"))))
+	must.NoError(t, s.Create(t.Context(), testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog})))
 	return s
 }
 
@@ -216,8 +216,8 @@ func TestInterruptedCreationLeavesNoLog(t *testing.T) {
 	if _, err := s.Info(ctx, testLog); !jsapi.HasCode(err, jsapi.CodeStreamNotFound) || len(s.Parts()) > 0 {
 		t.Fatalf("a part without a definition is a log: %v, %v", s.Parts(), err)
 	}
-	must.NoError(t, s.Create(ctx, testLog, streams.OfReplica(streams.ReplicaConfig{ID: testLog, First: 500}, []byte("secret"))))
-	if extent := streams.Extent(must.Get(s.Info(ctx, testLog))(t)); extent.First != 500 || extent.Last != 499 {
+	must.NoError(t, s.Create(ctx, testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog, First: 500})))
+	if extent := logdef.Extent(must.Get(s.Info(ctx, testLog))(t)); extent.First != 500 || extent.Last != 499 {
 		t.Errorf("the log has %+v", extent)
 	}
 }

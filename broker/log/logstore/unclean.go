@@ -10,7 +10,7 @@ import (
 )
 
 // The engine closes a part that may have lost acknowledged entries. The node must then recover it, and learns of that in one of two
-// ways. The info of a replicated origin has streams.DoubtKey, until a Change removes it. An origin with one copy is reported through
+// ways. The info of a replicated origin has logdef.DoubtKey, until a Change removes it. An origin with one copy is reported through
 // Config.TailLost, when its broker starts.
 
 // uncleanOrigins returns this broker's single-copy origins that may have lost entries.

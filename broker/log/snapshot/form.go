@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -31,11 +31,11 @@ func FormOf(s saved.Stream) (*Form, error) {
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return nil, fmt.Errorf("the configuration of %s: %w", s.String(), err)
 	}
-	epochs, err := geo.ParseEpochs(cfg.Metadata[streams.EpochsKey])
+	epochs, err := geo.ParseEpochs(cfg.Metadata[logdef.EpochsKey])
 	if err != nil {
 		return nil, err
 	}
-	gaps, err := streams.ParseRanges(cfg.Metadata[streams.GapsKey])
+	gaps, err := logdef.ParseRanges(cfg.Metadata[logdef.GapsKey])
 	if err != nil {
 		return nil, err
 	}

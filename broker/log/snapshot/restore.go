@@ -17,7 +17,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -147,7 +147,7 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	case !isLog:
 		return cfg, fmt.Errorf("it has the unknown role %q: restore it with the release that made the backup", s.Role)
 	case s.Role != saved.Replica:
-		cfg = streams.Fence(cfg)
+		cfg = logdef.Fence(cfg)
 	}
 	return cfg, nil
 }
@@ -234,6 +234,6 @@ func nameOf(c server.SnapshotConsumerState) string { return cmp.Or(c.Name, c.Dur
 
 // Keys of a stream's metadata that a restore rewrites to suspend a migration.
 const (
-	MigrationKey      = streams.MigrationKey
-	MigrationFenceKey = streams.MigrationFenceKey
+	MigrationKey      = logdef.MigrationKey
+	MigrationFenceKey = logdef.MigrationFenceKey
 )

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"path/filepath"
-	"reflect"
 	"testing"
 	"time"
 
@@ -15,8 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -55,7 +53,7 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	from, to := open(t, "one"), open(t, "another")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	topics := []geo.Topic{"orders.>"}
-	log := must.Get(from.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: topics}))(t)
+	log := must.Get(from.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: topics}))(t)
 	js := must.Get(jetstream.New(must.Get(nats.Connect(from.URL()))(t)))(t)
 	defer js.Conn().Close()
 	for i := range 10 {
@@ -89,7 +87,7 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 		}
 	}
 
-	again := must.Get(to.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: topics}))(t)
+	again := must.Get(to.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: topics}))(t)
 	if fenced := must.Get(again.Fenced(t.Context()))(t); !fenced {
 		t.Error("the restored log is not fenced")
 	}
@@ -126,4 +124,3 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 		t.Errorf("the key has revision %d", e.Revision())
 	}
 }
-

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/geo"
@@ -84,8 +84,8 @@ func (c Config) Validate() error {
 	if len(c.Secret) == 0 {
 		addErr("no secret is set to derive passwords from")
 	}
-	if c.MaxPayload <= streams.Reserve {
-		addErr("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, streams.Reserve)
+	if c.MaxPayload <= logdef.Reserve {
+		addErr("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, logdef.Reserve)
 	}
 	if _, _, err := hostPort(c.Listen); err != nil {
 		addErr("client address: %w", err)

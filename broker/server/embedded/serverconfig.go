@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"geomq/broker/access"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/internal/sys"
 )
@@ -57,7 +57,7 @@ func serverConfig(c Config) (string, error) {
 		b.WriteString(text)
 	}
 	if c.Clustered() {
-		line("server_tags: [%q]", streams.BrokerTag+c.Name)
+		line("server_tags: [%q]", logdef.BrokerTag+c.Name)
 		text, err := clusterBlock(c)
 		if err != nil {
 			return "", err

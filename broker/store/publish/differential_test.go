@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"pgregory.net/rapid"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/shard"
 	"geomq/geo"
@@ -80,7 +80,7 @@ func (c *comparison) compare(t rapid.TB, user string, history int, steps []step)
 		return must.Get(admin.Request(context.Background(), subject, nil, must.Get(json.Marshal(body))(t)))(t).Body
 	}
 
-	cfg := streams.OfOrigin(streams.LogConfig{ID: id, Topics: topics, History: history, MaxMsgSize: maxMessageSize}, nil)
+	cfg := logdef.OfOrigin(logdef.LogConfig{ID: id, Topics: topics, History: history, MaxMsgSize: maxMessageSize}, nil)
 	if reply := request("$JS.API.STREAM.CREATE."+id.Stream(), cfg); strings.Contains(string(reply), `"error"`) {
 		t.Fatalf("%s", reply)
 	}

@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -104,7 +104,7 @@ type Network interface {
 
 // MaxEntry returns the largest entry that producers may write and replicas accept. The rest of max_payload is reserved
 // for replication headers.
-func (s *Shared) MaxEntry() int64 { return int64(s.Config.Broker.MaxPayload) - streams.Reserve }
+func (s *Shared) MaxEntry() int64 { return int64(s.Config.Broker.MaxPayload) - logdef.Reserve }
 
 // CheckMember returns an error if the region was removed from the deployment.
 func (s *Shared) CheckMember() error {

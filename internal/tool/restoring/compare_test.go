@@ -14,8 +14,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -113,7 +113,7 @@ func TestCompactedLogMayLackOnlySupersededEntries(t *testing.T) {
 	}
 	brokerWith := func(entries []entry.Entry) *broker.Broker {
 		b, _ := openBroker(t)
-		log := must.Get(b.OpenReplica(ctx, streams.ReplicaConfig{ID: id}))(t)
+		log := must.Get(b.OpenReplica(ctx, logdef.ReplicaConfig{ID: id}))(t)
 		appender := must.Get(log.Appender(ctx, logstore.AppenderConfig{}))(t)
 		skipped := appender.Skip(ctx, entries[0].Offset-1)
 		if err := errors.Join(skipped, appender.Append(ctx, entries), appender.Settle(ctx), appender.Close()); err != nil {

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -70,7 +70,7 @@ func TestReplicationCheckOverlooksNoEntries(t *testing.T) {
 		t.Errorf("without a copy: %v", err)
 	}
 
-	if _, err := b.OpenOrigin(t.Context(), streams.LogConfig{ID: log.ID, Topics: []geo.Topic{"orders.>"}}); err != nil {
+	if _, err := b.OpenOrigin(t.Context(), logdef.LogConfig{ID: log.ID, Topics: []geo.Topic{"orders.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	cancelled, cancel := context.WithCancel(t.Context())

@@ -3,7 +3,7 @@ package master
 import (
 	"context"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
@@ -36,7 +36,7 @@ type Files interface {
 type Workers interface {
 	logs.Set
 	// OriginConfig returns the configuration of a log's origin stream.
-	OriginConfig(*logs.Log) (streams.LogConfig, error)
+	OriginConfig(*logs.Log) (logdef.LogConfig, error)
 	// Lead opens and runs a log as its origin until ctx is cancelled.
 	Lead(ctx context.Context, log *logs.Log)
 	// Copy replicates a log from the master until ctx is cancelled.

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/node/service"
 	"geomq/internal/sys"
@@ -94,7 +94,7 @@ func (r *Reconciler) adjustCopies(ctx context.Context, held cluster.Held) error 
 	if len(held.Copies) > want && !mayDelete {
 		return nil
 	}
-	if held.Role == streams.Origin && (held.Fenced || len(held.Copies) > want) {
+	if held.Role == logdef.Origin && (held.Fenced || len(held.Copies) > want) {
 		return nil
 	}
 	log, err := r.Broker.Lookup(ctx, held.ID)

@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 )
 
 // The leader's last report shows all brokers as healthy, so the survivor must use its own connections.
 func TestTwoBrokersFailSimultaneously(t *testing.T) {
-	held := cluster.Held{Role: streams.Origin, Copies: []cluster.Copy{{Broker: "a", Leads: true}, {Broker: "b", InSync: true}, {Broker: "c", InSync: true}}}
+	held := cluster.Held{Role: logdef.Origin, Copies: []cluster.Copy{{Broker: "a", Leads: true}, {Broker: "b", InSync: true}, {Broker: "c", InSync: true}}}
 	alone := func() ([]string, error) { return []string{"c"}, nil }
 	if away := unreachableBrokers(held, alone); len(away) > 0 {
 		t.Errorf("the leader is reporting, and %q are unreachable", away)

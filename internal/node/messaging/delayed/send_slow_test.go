@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/geo/schedule"
 	"geomq/internal/node/messaging/delayed/machine"
@@ -29,7 +29,7 @@ func TestSlowBatchIsAcknowledgedAfterReadTimeout(t *testing.T) {
 	defer b.Close()
 	open := func(name geo.LogName, topic geo.Topic) *broker.CommitLog {
 		id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}
-		log, err := b.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{topic}})
+		log, err := b.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: []geo.Topic{topic}})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/rpc"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -163,7 +163,7 @@ func (s *server) validate(ctx context.Context, m *nats.Msg) *schedule.Refusal {
 	if err != nil {
 		return refusal(schedule.CodeOptions, 400, "%v", err).Error
 	}
-	if limit := int(s.scheduler.Broker.MaxPayload()) - streams.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
+	if limit := int(s.scheduler.Broker.MaxPayload()) - logdef.Reserve - headerReserve - len(m.Subject); m.Size()-len(m.Subject)-len(m.Reply) > limit {
 		return refusal(jserr.TooLarge, 400, "message size exceeds maximum allowed: a delayed message may have %d bytes, headers included", limit).Error
 	}
 	if n := s.count(); n >= MaxPending {

@@ -4,7 +4,7 @@ import (
 	"testing"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/node/service/logs"
@@ -34,7 +34,7 @@ func openStore(t *testing.T) *logs.Store {
 func openLog(t *testing.T, store *logs.Store, name geo.LogName, topic geo.Topic) logs.Stored {
 	t.Helper()
 	id := geo.CommitLog{Log: name, Queue: geo.SoleQueue, Origin: "us-east"}
-	log, err := store.Broker.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{topic}})
+	log, err := store.Broker.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: []geo.Topic{topic}})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -35,7 +35,7 @@ type Node interface {
 
 // Decisions durably stores a region's queue layouts.
 type Decisions interface {
-	// Decide blocks until the generation is durable and the Manager has adopted it. The error wraps storage.ErrKeyExists if
+	// Decide blocks until the generation is durable and the Manager has adopted it. The error wraps logstore.ErrKeyExists if
 	// a concurrent decision won.
 	Decide(ctx context.Context, next logs.Generation) error
 	// Epoch returns the lowest number for a new epoch.

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -112,7 +112,7 @@ func newTestNode(t *testing.T) *testNode {
 	cfg.Broker.MaxPayload = broker.DefaultMaxPayload
 	store := &logs.Store{Broker: b, Window: 1 << 20, Tails: n, Records: must.Get(logs.OpenRecords(ctx, b, "us-east", 1))(t)}
 	n.log = &logs.Log{ID: orders, Config: log, Region: "us-east", Store: store, Events: n, Querier: n}
-	n.log.SetStream(must.Get(b.OpenOrigin(ctx, streams.LogConfig{ID: orders, Topics: log.Topics}))(t))
+	n.log.SetStream(must.Get(b.OpenOrigin(ctx, logdef.LogConfig{ID: orders, Topics: log.Topics}))(t))
 	n.log.Leads.Store(true)
 	n.log.Update(func(s *logs.State) { s.Open = true })
 	n.svc = New(Deps{Node: n, Workers: n, Queues: n, Regions: n, Pending: &PendingPurges{}, ControlLogs: n, Shared: &service.Shared{

@@ -9,7 +9,7 @@ import (
 
 	"geomq/broker"
 	"geomq/broker/cluster"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
@@ -167,7 +167,7 @@ func TestStatusShowsTheBrokersLogOrMarksItUnknown(t *testing.T) {
 	c.Broker = openBroker(t)
 	c.Records = must.Get(logs.OpenRecords(ctx, c.Broker, "us-east", 1))(t)
 	log.Store = &logs.Store{Broker: c.Broker, Records: c.Records}
-	stream := must.Get(c.Broker.OpenOrigin(ctx, streams.LogConfig{ID: orders, Topics: log.Config.Topics}))(t)
+	stream := must.Get(c.Broker.OpenOrigin(ctx, logdef.LogConfig{ID: orders, Topics: log.Config.Topics}))(t)
 	for range 3 {
 		must.Get(c.Broker.Conn().Request("orders.new", nil, testkit.RequestTimeout))(t)
 	}

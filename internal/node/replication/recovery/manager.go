@@ -3,7 +3,7 @@ package recovery
 import (
 	"context"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
@@ -30,7 +30,7 @@ type Deps struct {
 type Workers interface {
 	Origins() []*Origin
 	// OriginConfig returns the configuration of a log's origin stream.
-	OriginConfig(*logs.Log) (streams.LogConfig, error)
+	OriginConfig(*logs.Log) (logdef.LogConfig, error)
 }
 
 // Repairer restores the entries that are missing in the middle of this broker's copy of a log, from the other brokers of its

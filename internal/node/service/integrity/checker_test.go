@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
@@ -74,7 +74,7 @@ const ownStream = "OWN"
 func createConsumer(t *testing.T, data, stream string, acknowledged int) (dir string) {
 	t.Helper()
 	withBroker(t, data, func(b *broker.Broker, js jetstream.JetStream) {
-		must.Get(b.OpenOrigin(t.Context(), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}))(t)
+		must.Get(b.OpenOrigin(t.Context(), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}))(t)
 		must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: ownStream, Subjects: []string{"own"}}))(t)
 		for i := range 10 {
 			must.Get(js.Publish(t.Context(), "orders.created", nil, jetstream.WithMsgID(fmt.Sprint(i))))(t)
@@ -177,7 +177,7 @@ func withBucket(t *testing.T, data string, use func(jetstream.KeyValue)) {
 	t.Helper()
 	withBroker(t, data, func(b *broker.Broker, js jetstream.JetStream) {
 		id := geo.CommitLog{Log: geo.Bucket("conf").Log(1), Queue: geo.SoleQueue, Origin: "us-east"}
-		must.Get(b.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: []geo.Topic{"$KV.conf.>"}, History: 1}))(t)
+		must.Get(b.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: []geo.Topic{"$KV.conf.>"}, History: 1}))(t)
 		must.NoError(t, b.Buckets().Open(t.Context(), id))
 		use(must.Get(js.KeyValue(t.Context(), "conf"))(t))
 	})

@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"geomq/broker"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
@@ -89,7 +89,7 @@ func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{CommitLog: log,
 
 // Create implements mirror.Replicas.
 func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	log, err := s.Broker.OpenReplica(ctx, streams.ReplicaConfig{
+	log, err := s.Broker.OpenReplica(ctx, logdef.ReplicaConfig{
 		ID: id, First: first, Epochs: epochs, Replicas: s.Configured.Copies(id.Log), History: s.Configured.History(id.Log), Home: s.Placement.BrokerFor(ctx, id),
 	})
 	if err != nil {

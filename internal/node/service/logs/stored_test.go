@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"geomq/broker"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/part"
-	"geomq/broker/log/streams"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -46,7 +46,7 @@ func openReplica(t *testing.T) logs.Stored {
 	}))(t)
 	t.Cleanup(func() { b.Close() })
 	store := &logs.Store{Broker: b, Window: 1 << 20, Tails: noTails{}, Records: must.Get(logs.OpenRecords(ctx, b, "eu-west", 1))(t)}
-	held := store.Of(must.Get(b.OpenReplica(ctx, streams.ReplicaConfig{ID: orders}))(t))
+	held := store.Of(must.Get(b.OpenReplica(ctx, logdef.ReplicaConfig{ID: orders}))(t))
 	appender := must.Get(held.Append(ctx, 0, func(geo.Offset) {}))(t)
 	defer appender.Close()
 	for offset := range geo.Offset(8) {

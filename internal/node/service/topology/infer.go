@@ -6,8 +6,8 @@ import (
 	"path/filepath"
 	"regexp"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/upgrade"
 	"geomq/configs"
@@ -75,7 +75,7 @@ func storedModes(cfg *configs.Config) map[geo.LogName]configs.Mode {
 		switch {
 		case stored.Replicas > 1:
 			modes[id.Log] = configs.ModeSync
-		case streams.HomeOf(stored.Placement) != "":
+		case logdef.HomeOf(stored.Placement) != "":
 			modes[id.Log] = configs.ModeMultiMaster
 		}
 	}

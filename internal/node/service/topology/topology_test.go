@@ -9,7 +9,7 @@ import (
 	"testing"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 )
@@ -50,7 +50,7 @@ func writeFiles(t *testing.T, c *configs.Config, members int) {
 	stream := map[configs.Mode]string{
 		configs.ModeSingle:      `{"name": "ORDERS@us", "num_replicas": 1}`,
 		configs.ModeSync:        `{"name": "ORDERS@us", "num_replicas": 3}`,
-		configs.ModeMultiMaster: `{"name": "ORDERS@us", "num_replicas": 1, "placement": {"tags": ["` + streams.BrokerTag + `us-1"]}}`,
+		configs.ModeMultiMaster: `{"name": "ORDERS@us", "num_replicas": 1, "placement": {"tags": ["` + logdef.BrokerTag + `us-1"]}}`,
 	}
 	files := map[string]string{
 		"running":     "",

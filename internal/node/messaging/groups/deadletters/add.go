@@ -9,7 +9,7 @@ import (
 	"strconv"
 	"sync/atomic"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -50,7 +50,7 @@ func producersID(header []byte) (line [][2]string) {
 
 // Largest returns the maximum size of a dead letter, including its additional headers.
 func Largest(cfg *configs.Config) int64 {
-	return int64(cfg.Broker.MaxPayload) - streams.LeastReserve
+	return int64(cfg.Broker.MaxPayload) - logdef.LeastReserve
 }
 
 // StoreExpired dead-letters a transactional message that its producer neither committed nor rolled back. The producer's

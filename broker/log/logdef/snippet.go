@@ -1,13 +1,14 @@
-package streams
+package logdef
 
 import (
 	"encoding/json"
 	"fmt"
 	"strings"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/broker/log/gate"
 	"geomq/geo"
-	"github.com/nats-io/nats-server/v2/server"
 )
 
 // Snippet returns the configuration that makes an external NATS cluster route messages to a log's queues as an embedded

@@ -1,15 +1,12 @@
-package streams
+package logdef
 
 import (
 	"fmt"
 	"maps"
-	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/gate"
 	"geomq/broker/server/jsapi"
-	"geomq/geo"
 )
 
 // IsFenced reports whether an origin is fenced. It then captures no subjects, like a replica. Its
@@ -44,4 +41,3 @@ func Unfence(c server.StreamConfig) server.StreamConfig {
 	delete(c.Metadata, FencedKey)
 	return c
 }
-

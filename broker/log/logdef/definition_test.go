@@ -1,18 +1,15 @@
-package streams
+package logdef
 
 import (
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/gate"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
-	"geomq/internal/testkit/must"
 )
 
 var (
@@ -21,8 +18,6 @@ var (
 	orders = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	queue  = geo.CommitLog{Log: "ORDERS", Queue: 1, Origin: "us-east"}
 )
-
-
 
 func TestFencedOriginCapturesNoTopics(t *testing.T) {
 	for _, cfg := range []LogConfig{
@@ -64,7 +59,6 @@ func TestFenceSuspendsLimitsUntilUnfence(t *testing.T) {
 	}
 }
 
-
 // update returns the new definition of an origin with the offsets 1 to 10. Updating that again must change nothing.
 func update(t *testing.T, have server.StreamConfig, cfg LogConfig) server.StreamConfig {
 	t.Helper()
@@ -99,4 +93,3 @@ func TestUpdatedOriginTakesNewSettingsAndKeepsItsState(t *testing.T) {
 		t.Errorf("got %+v, want the fence, the new limit and all escaped offsets", fenced)
 	}
 }
-

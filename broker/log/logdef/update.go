@@ -1,16 +1,13 @@
-package streams
+package logdef
 
 import (
-"fmt"
-"maps"
-"strings"
+	"fmt"
+	"maps"
 
-"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server"
 
-"geomq/broker/access"
-"geomq/broker/log/gate"
-"geomq/broker/server/jsapi"
-"geomq/geo"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
 )
 
 // Updated returns the definition of an existing log with the settings of want, or the conflicts that prevent that. The log keeps its

@@ -1,4 +1,4 @@
-package streams
+package logdef
 
 import (
 	"strings"
@@ -6,10 +6,10 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/jsapi"
-	"geomq/geo"
 	"geomq/broker/access"
 	"geomq/broker/log/gate"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
 )
 
 // baseStream returns the settings that origins and replicas share.

@@ -1,4 +1,4 @@
-package streams
+package logdef
 
 import (
 	"slices"
@@ -32,8 +32,6 @@ func (c LogConfig) Keeping(have *server.StreamConfig) LogConfig {
 	c.Replicas = max(c.Replicas, min(have.Replicas, c.Keep.Copies))
 	return c
 }
-
-
 
 // Applied reports whether an origin has exactly the limits and topics of c, and no further copies that c.Keep protects.
 func (c LogConfig) Applied(have *server.StreamConfig) bool {
