@@ -75,6 +75,9 @@ type Config struct {
 	// Boot identifies the page cache of Data: it must change when the machine reboots or the file system is mounted again.
 	// If it is set, large logs get checkpoints for RecoverIndexes.
 	Boot string
+	// MaxAge, if not nil, returns the age at which the entries of a log with one copy expire, or 0 for never. The limit that is stored
+	// with the log may be outdated after a start.
+	MaxAge func(id geo.CommitLog, stored time.Duration) time.Duration
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.
 	TailLost func(geo.CommitLog) error

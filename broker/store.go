@@ -19,7 +19,7 @@ func storeConfig(b *Broker) logstore.Config {
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
-		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Log: b.cfg.Log,
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
 	if b.roster != nil {
 		cfg.Roster = b.roster

@@ -21,9 +21,25 @@ const (
 	limitsInterval = 10 * time.Second
 	// slaveAgreementTimeout limits how long a slave waits for the other nodes' settings before it copies a log.
 	slaveAgreementTimeout = 3 * time.Second
+	// expiryDelay limits how long a node waits for them after its start, before the entries of its single copies expire.
+	expiryDelay = time.Minute
 )
 
 const limitsTask = "apply the retention and topics of a log"
+
+// maxAge implements broker.Config.MaxAge. A node that was down while the retention was raised starts with the old limit. If it applied
+// that before it has learned and stored the new one, all replicas would follow as soon as its copy is the origin's.
+func (n *Node) maxAge(id geo.CommitLog, stored time.Duration) time.Duration {
+	agreed := n.shared.Configured.MayDelete(id.Log)
+	log, known := n.shared.Configured.Named(id.Log)
+	switch {
+	case !known || id.Origin != n.cfg.Region:
+		return stored
+	case !agreed && time.Since(n.shared.Started) < expiryDelay:
+		return 0
+	}
+	return geo.HigherLimit(stored, log.Retention.MaxAge)
+}
 
 // keep returns what protects the log's stream from this node's file, or nil if no other file applies to it.
 func (w *worker) keep(log *configs.Log) *logdef.Keep {

@@ -119,6 +119,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.shared.Configured.Flushes(id) }
 	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
+	cfg.MaxAge = n.maxAge
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.Conversion = n.conversion()
 	cfg.HasStandbys = n.cfg.Broker.Elects()

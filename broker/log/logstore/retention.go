@@ -58,6 +58,10 @@ func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Reques
 			limits = &server.StreamConfig{}
 		}
 		extent := store.Extent()
+		if s.cfg.MaxAge != nil && hasExpired(&extent, limits.MaxAge, now) && !e.Replicated(info.ID) {
+			limits = new(*limits) // it is shared
+			limits.MaxAge = s.cfg.MaxAge(info.ID, limits.MaxAge)
+		}
 		if first := firstToKeep(store, &extent, limits, now); first > extent.First {
 			unchanged := map[string]string{definitionKey: info.Metadata[definitionKey]}
 			trims = append(trims, engine.Request{Part: info.ID, IfMetadata: unchanged, Trim: first})
@@ -66,11 +70,16 @@ func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Reques
 	return trims
 }
 
+// hasExpired reports whether the first entry is older than a limit, which is 0 for none.
+func hasExpired(extent *part.Extent, maxAge time.Duration, now time.Time) bool {
+	return maxAge > 0 && extent.Entries > 0 && now.Sub(extent.FirstTime) > maxAge
+}
+
 // firstToKeep returns the first offset that the limits retain, and that is not a hole.
 func firstToKeep(store part.Store, extent *part.Extent, limits *server.StreamConfig, now time.Time) geo.Offset {
 	first := extent.First
-	if cutoff := now.Add(-limits.MaxAge); limits.MaxAge > 0 && extent.Entries > 0 && extent.FirstTime.Before(cutoff) {
-		first = store.OffsetAt(cutoff)
+	if hasExpired(extent, limits.MaxAge, now) {
+		first = store.OffsetAt(now.Add(-limits.MaxAge))
 	}
 	first = max(first, firstWithinSize(store, extent, limits))
 	if extent.Absent == 0 || first > extent.Last {

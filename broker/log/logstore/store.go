@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -50,6 +51,7 @@ type Config struct {
 	// Lazy, if not nil, reports whether a log may acknowledge entries before they are synced.
 	Lazy       func(geo.CommitLog) bool
 	Compressed func(geo.CommitLog) bool
+	MaxAge     func(id geo.CommitLog, stored time.Duration) time.Duration
 	TailLost   func(geo.CommitLog) error
 	Log        *slog.Logger
 }
