@@ -21,7 +21,6 @@ import (
 	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/broker/store/storetest"
@@ -317,14 +316,6 @@ func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 	r.publish(1)
 	leader := atLeader(t, r.brokers, r.log).broker
 	followers := slices.DeleteFunc(slices.Clone(r.brokers), func(b *Broker) bool { return b == leader })
-	var raft server.RaftNode
-	await(t, func() bool {
-		stream, err := private.StreamOf(followers[0].server(), datadir.AppAccount, orders.Stream())
-		if err == nil {
-			raft, err = stream.Raft()
-		}
-		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
-	})
 	large := bytes.Repeat([]byte("x"), DefaultMaxPayload-logdef.Reserve-100) // in base64 it exceeds max_payload
 	must.Get(r.js.Publish(deadline(t), "orders.a", large))(t)
 
@@ -348,7 +339,6 @@ func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 		t.Errorf("a get on a part that does not exist: %v", got.Error)
 	}
 
-	raft.ResumeApply()
 	for _, b := range followers {
 		b.Close()
 	}

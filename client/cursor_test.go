@@ -10,10 +10,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/internal/testkit/must"
 )
@@ -77,9 +75,9 @@ func TestCursorLearnsANewEpoch(t *testing.T) {
 			return nil
 		}
 		r.update(jetstream.StreamConfig{Subjects: []string{"orders.>"}, FirstSeq: 1, Metadata: map[string]string{"geomq.epochs": "1:0:1,2:3:50004"}})
-		stream, err := private.StreamOf(b.server, server.DEFAULT_GLOBAL_ACCOUNT, east.Stream())
+		stream, err := r.js.Stream(t.Context(), east.Stream())
 		if err == nil {
-			_, err = stream.Skip(geo.Range{First: 4, Last: 50_003})
+			err = stream.Purge(t.Context(), jetstream.WithPurgeSequence(50_004)) // JetStream has no other way to skip offsets
 		}
 		r.publish("orders.new", "after the gap")
 		return err

@@ -13,7 +13,6 @@ import (
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/internal/sys"
 )
 
@@ -44,7 +43,7 @@ func (m Membership) Members() []jsapi.Member {
 // Find returns the member that has a name or a Raft ID.
 func (m Membership) Find(name string) (jsapi.Member, bool) {
 	for _, member := range m.Members() {
-		if member.ID == name || member.ID == private.RaftID(name) {
+		if member.ID == name || member.ID == jsapi.RaftID(name) {
 			return member, true
 		}
 	}

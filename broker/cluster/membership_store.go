@@ -11,13 +11,12 @@ import (
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 )
 
 // These are the parts of Membership's methods that concern the storage engine. JetStream's follow them, for the clients' streams.
 
 // SenderStream returns the name of a broker's stream for deliveries.
-func SenderStream(broker string) string { return senderStreamOf(private.RaftID(broker)) }
+func SenderStream(broker string) string { return senderStreamOf(jsapi.RaftID(broker)) }
 
 func senderStreamOf(memberID string) string { return jsapi.SenderStream + "-" + memberID }
 
@@ -29,7 +28,7 @@ func isSenderStream(account, stream string) bool {
 // withRoster adds the brokers that only the storage engine counts, and the names that JetStream does not know.
 func (m Membership) withRoster(members []jsapi.Member) []jsapi.Member {
 	for _, name := range m.roster.Brokers() {
-		id := private.RaftID(name)
+		id := jsapi.RaftID(name)
 		members = slices.DeleteFunc(members, func(other jsapi.Member) bool { return other.ID == id })
 		members = append(members, jsapi.Member{ID: id, Name: name})
 	}

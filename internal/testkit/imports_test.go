@@ -44,15 +44,12 @@ const private = "geomq/broker/server/private"
 // privateUsers lists the packages that may import private. Each owns one kind of the server's state, and the other packages go
 // through them.
 var privateUsers = []string{
-	"geomq/broker/server/datadir",      // files of a stopped server
 	"geomq/broker/access",              // the connection of a rejected client
 	"geomq/broker/server/backpressure", // the buffers of connections and queues
-	"geomq/broker/cluster",             // Raft groups
-	"geomq/broker/consume/consumers",   // the names and Raft groups of parts
 	"geomq/broker/consume/cursors",     // the checks of a consumer's settings
-	"geomq/broker/upgrade",             // the state of old consumers
 	"geomq/broker/server/embedded",     // the server and its accounts
 	"geomq/broker/log/gate",            // subscriptions, while embedded starts the server
+	"geomq/broker/log/snapshot",        // the stores of clients' streams
 	"geomq/broker/server/jsapi",        // local answers to requests of the JetStream API
 }
 

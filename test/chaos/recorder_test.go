@@ -187,8 +187,7 @@ func TestFirstRecordsInADataDirectorySurviveAPowerCut(t *testing.T) {
 		write  func(data, stream string) error
 		exists func(data, stream string) bool
 	}{
-		"removal":       {datadir.NoteRemoval, datadir.Removing},
-		"configuration": {datadir.CopyConfiguration, datadir.HasCopy},
+		"removal": {datadir.NoteRemoval, datadir.Removing},
 	} {
 		r := newRecording(t, "mkdir "+stream+"; write "+stream+`/meta.inf {"name":"S"}`)
 		began := time.Now()

@@ -11,7 +11,6 @@ package backpressure
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -51,11 +50,10 @@ type Config struct {
 
 // Controller applies a budget to a broker. It is safe for concurrent use.
 type Controller struct {
-	cfg        Config
-	peers      peers
-	stop       context.CancelFunc
-	running    sync.WaitGroup
-	allocating sys.Signal // notified while the process allocates memory
+	cfg     Config
+	peers   peers
+	stop    context.CancelFunc
+	running sync.WaitGroup
 
 	listeners sync.Map // has a *private.Listeners for each *server.Account
 	resumed   sync.Map // has a *reservation for each private.PacedConsumer that may send a message
@@ -75,7 +73,7 @@ func New(cfg Config) *Controller {
 	if cfg.Budget == nil {
 		return nil
 	}
-	c := &Controller{cfg: cfg, stop: func() {}, allocating: sys.NewSignal(), receivers: map[private.Conn]*membudget.Receiver{}}
+	c := &Controller{cfg: cfg, stop: func() {}, receivers: map[private.Conn]*membudget.Receiver{}}
 	c.queues.Delivered = c.delivered
 	c.producers.events = &cfg.Budget.Events
 	c.producers.credit.exhausted = sys.NewSignal()
@@ -98,7 +96,6 @@ func (c *Controller) Start(ctx context.Context, system *nats.Conn) error {
 	ctx, c.stop = context.WithCancel(context.WithoutCancel(ctx))
 	c.running.Go(func() { c.cfg.Budget.Run(ctx) })
 	c.running.Go(func() { c.run(ctx) })
-	c.running.Go(func() { c.releaseCaches(ctx) })
 	return nil
 }
 
@@ -134,7 +131,6 @@ func (c *Controller) run(ctx context.Context) {
 		grown := allocated[0].Value.Uint64()-sampledAt > uint64(c.cfg.Budget.Publishes()/8)
 		if grown || pressed || c.peers.full(now) {
 			sampledAt = allocated[0].Value.Uint64()
-			c.allocating.Notify()
 			busyUntil = now.Add(2 * idleInterval)
 			var err error
 			pressed, err = c.sample(now)
@@ -148,26 +144,6 @@ func (c *Controller) run(ctx context.Context) {
 		default:
 			interval = idleInterval
 		}
-	}
-}
-
-// releaseCaches subjects the caches of written blocks to the collector's limit. Unlike run, it may wait for the disk.
-func (c *Controller) releaseCaches(ctx context.Context) {
-	task := sys.Task{Name: "release the broker's block caches"}
-	var caches private.WriteCaches
-	var refreshedAt time.Time
-	for {
-		select {
-		case <-c.allocating:
-		case <-ctx.Done():
-			return
-		}
-		var err error
-		if time.Since(refreshedAt) > refreshInterval {
-			err = caches.Refresh(c.cfg.Server())
-			refreshedAt = time.Now()
-		}
-		task.Report(ctx, errors.Join(err, caches.Weaken()))
 	}
 }
 

@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"geomq/broker/server/private"
+	"geomq/broker/server/blockfile"
 )
 
 // DropIndexes removes the indexes of all streams, so that the server rebuilds them from the blocks at its next start,
@@ -33,14 +33,14 @@ func DropIndexes(data string, keep func(stream string) (bool, error)) (found boo
 	for _, stream := range streams {
 		kept, err := keep(stream.Name())
 		if err == nil && !kept {
-			err = private.Files(Stream(data, stream.Name())).DropIndex()
+			err = blockfile.Files(Stream(data, stream.Name())).DropIndex()
 		}
 		if err != nil {
 			return false, fmt.Errorf("remove the index of stream %s: %w", stream.Name(), err)
 		}
 		consumers, _ := os.ReadDir(filepath.Join(Streams(data), stream.Name(), "obs")) // usually absent
 		for _, consumer := range consumers {
-			if err := private.ResetCorrupt(Stream(data, stream.Name()), consumer.Name()); err != nil {
+			if err := blockfile.ResetCorrupt(Stream(data, stream.Name()), consumer.Name()); err != nil {
 				return false, fmt.Errorf("check the consumers of stream %s: %w", stream.Name(), err)
 			}
 		}

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/broker/server/private"
+	"geomq/broker/server/blockfile"
 	"geomq/internal/sys"
 )
 
@@ -91,7 +91,7 @@ func allStores(data string) []Store { return slices.Concat(AllStreams(data), Gro
 // newestBlocks returns the path of the newest block file of each stream and Raft group.
 func newestBlocks(data string) (paths []string) {
 	for _, store := range allStores(data) {
-		files := private.Files(store)
+		files := blockfile.Files(store)
 		if numbers, _ := files.Blocks(); len(numbers) > 0 { // Check reports what cannot be opened
 			paths = append(paths, files.Path(slices.Max(numbers)))
 		}

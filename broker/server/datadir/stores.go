@@ -10,7 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/private"
+	"encoding/hex"
+
+	"geomq/broker/server/blockfile"
 	"geomq/internal/sys"
 )
 
@@ -22,7 +24,7 @@ const (
 )
 
 // Damage is the first place at which the block files of a Store are not as the server wrote them.
-type Damage = private.Damage
+type Damage = blockfile.Damage
 
 // Store is the directory of a stream or of a Raft group. Both have their records in block files.
 type Store string
@@ -97,9 +99,9 @@ func (s Store) Layout() (replicas int, mirrors string) {
 
 // Size returns the number of bytes in the block files.
 func (s Store) Size() (bytes int64) {
-	numbers, _ := private.Files(s).Blocks() // Verify reports the error
+	numbers, _ := blockfile.Files(s).Blocks() // Verify reports the error
 	for _, number := range numbers {
-		if info, err := private.Files(s).Stat(number); err == nil {
+		if info, err := os.Stat(blockfile.Files(s).Path(number)); err == nil {
 			bytes += info.Size()
 		}
 	}
@@ -108,20 +110,17 @@ func (s Store) Size() (bytes int64) {
 
 // Evict removes the block files from the page cache.
 func (s Store) Evict() {
-	numbers, _ := private.Files(s).Blocks() // Verify reports the error
+	numbers, _ := blockfile.Files(s).Blocks() // Verify reports the error
 	for _, number := range numbers {
-		sys.Evict(private.Files(s).Path(number))
+		sys.Evict(blockfile.Files(s).Path(number))
 	}
 }
 
-// Verify returns the first damage in the block files, or nil. See private.Files.Verify.
-func (s Store) Verify(indexed bool) (*Damage, error) { return private.Files(s).Verify(indexed) }
+// Verify returns the first damage in the block files, or nil. See blockfile.Files.Verify.
+func (s Store) Verify(indexed bool) (*Damage, error) { return blockfile.Files(s).Verify(indexed) }
 
 // Truncate removes everything from the damage onwards.
-func (s Store) Truncate(damage Damage) error { return private.Files(s).Truncate(damage) }
-
-// DropInvalid removes the invalid records, and keeps all others.
-func (s Store) DropInvalid() error { return private.Files(s).DropInvalid() }
+func (s Store) Truncate(damage Damage) error { return blockfile.Files(s).Truncate(damage) }
 
 // CorruptSnapshot returns the name of a Raft group's snapshot whose checksum is wrong, or "".
 func (s Store) CorruptSnapshot() (string, error) {
@@ -138,7 +137,7 @@ func (s Store) CorruptSnapshot() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if !private.ValidSnapshot(s.Name(), data) {
+		if !blockfile.ValidSnapshot(s.Name(), data) {
 			return file.Name(), nil
 		}
 	}
@@ -148,9 +147,10 @@ func (s Store) CorruptSnapshot() (string, error) {
 // ValidConfiguration reports whether sum is the checksum of a configuration. name is that of a stream, or
 // STREAM/CONSUMER.
 func ValidConfiguration(name string, configuration, sum []byte) bool {
-	want, err := metaSum(name, configuration)
-	return err == nil && want == string(sum)
+	hash := blockfile.NewHash(name)
+	hash.Write(configuration)
+	return hex.EncodeToString(hash.Sum(nil)) == string(sum)
 }
 
 // ValidConsumerState reports whether data has the format of a ConsumerStateFile.
-func ValidConsumerState(data []byte) bool { return private.ValidConsumerState(data) }
+func ValidConsumerState(data []byte) bool { return blockfile.ValidConsumerState(data) }

@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"syscall"
 
-	"geomq/broker/server/private"
 	"geomq/internal/sys"
 )
 
@@ -85,14 +84,5 @@ func (s *Syncer) Reset() { s.failure.Store(nil) }
 func (s *Syncer) SyncTails(data string) {
 	for _, path := range newestBlocks(data) {
 		s.Observe(sys.Fsync(path))
-	}
-}
-
-// SyncRaftLog syncs the block files of a Raft group. It does nothing for a group that is kept in memory or has been removed.
-func (s *Syncer) SyncRaftLog(data, group string) {
-	files := private.Files(Group(data, group))
-	numbers, _ := files.Blocks()
-	for _, number := range numbers {
-		s.Observe(sys.Fsync(files.Path(number)))
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 )
@@ -61,8 +60,6 @@ type Config struct {
 	Leading func(s *server.Server, account, stream string)
 	// LeadingConsumer is like Leading for a durable consumer, and is called before that delivers.
 	LeadingConsumer func(s *server.Server, account, stream, consumer string)
-	// Unloadable, if set, is called when a server cannot load a block, before it changes the block's file.
-	Unloadable func(private.Warning)
 }
 
 // Clustered reports whether the server is part of a cluster.

@@ -42,18 +42,16 @@ func RemoveServiceImport(account *server.Account, other, subject string) {
 	private.RemoveServiceImport(account, other, subject)
 }
 
-// RaftOf returns the Raft group of the server's copy of a stream, or nil if the stream has only one copy.
-func RaftOf(s *server.Server, name string) (server.RaftNode, error) {
-	stream, err := private.StreamOf(s, datadir.AppAccount, name)
-	if err != nil {
-		return nil, err
-	}
-	return stream.Raft()
-}
-
 // Stored returns the number of bytes that count against the server's storage limit.
 func Stored(s *server.Server) (uint64, error) {
-	return private.StoreUsed(s, datadir.AppAccount)
+	status, err := s.Varz(nil)
+	if err != nil {
+		return 0, err
+	}
+	if status.JetStream.Stats == nil {
+		return 0, server.NewJSNotEnabledError()
+	}
+	return status.JetStream.Stats.Store, nil
 }
 
 // CheckLastMessageID makes the leader of a replicated stream check Nats-Expected-Last-Msg-Id before it proposes a message. It does
@@ -63,5 +61,5 @@ func CheckLastMessageID(s *server.Server, account, name string) error {
 	if err != nil {
 		return nil
 	}
-	return private.Tap{Clustered: true}.Install(stream)
+	return stream.CheckLastMessageID()
 }

@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/datadir"
-	"geomq/broker/server/private"
 	"geomq/geo/certs"
 )
 
@@ -84,8 +83,6 @@ type serverLog struct {
 	leading func(account, stream string)
 	// leadingConsumer is called at consumerLeaderNotice.
 	leadingConsumer func(account, stream, consumer string)
-	// unloadable is Config.Unloadable.
-	unloadable func(private.Warning)
 	// syncer records the server's failed syncs.
 	syncer *datadir.Syncer
 
@@ -122,9 +119,6 @@ func (l *serverLog) Warnf(format string, args ...any) {
 		return // certs.Identity.Routes verifies them in a callback
 	}
 	l.log.Warn(fmt.Sprintf(format, args...))
-	if warning, ok := private.ParseWarning(format, args); ok && l.unloadable != nil {
-		l.unloadable(warning)
-	}
 }
 
 // routeError is normal while the brokers of a cluster start one after the other.

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/server/private"
 	"geomq/internal/testkit/must"
 )
 
@@ -57,10 +56,6 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 		"fs.error": store, "mb.fs.warn": store, "n.error": "RAFT [yrzKKRBu - S-R3F-a1] ", "c.Errorf": client, "logf": client,
 	}
 	args := []any{"/data/ORDERS@us-east/msgs/1.blk"}
-	isWarning := func(format string) bool {
-		_, ok := private.ParseWarning(format, args)
-		return ok
-	}
 	for _, c := range []struct {
 		words      string
 		calls      int
@@ -68,8 +63,6 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 	}{
 		{"critical write error", 5, isWriteError},
 		{"handshake error", 3, func(format string) bool { return isHandshakeError(format, args) }},
-		{"loadBlock error", 1, isWarning},
-		{"indexCacheBuf corrupt record state", 1, isWarning},
 	} {
 		call := regexp.MustCompile(fmt.Sprintf(`(?i)([\w.]+)\("([^"]*%s[^"]*)"`, c.words))
 		calls := 0

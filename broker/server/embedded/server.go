@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/server/blockfile"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -161,13 +162,6 @@ func (e *Server) Failing() error {
 		return fmt.Errorf("%w: %w", ErrEngine, err)
 	}
 	return nil
-}
-
-// FailedToDecompress reports whether the last server stopped accepting writes because of a corrupt compressed block.
-func (e *Server) FailedToDecompress() bool {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	return e.log != nil && strings.Contains(e.log.writeFailure(), "compress")
 }
 
 // RepairDiverged calls repair if this server's replica of a bucket's stream has stopped because it differs from the
@@ -351,7 +345,7 @@ func (e *Server) launch(ctx context.Context) error {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	for _, stream := range datadir.AllStreams(e.cfg.Data) {
-		if err := private.DecompressNewest(private.Files(stream)); err != nil {
+		if err := blockfile.Files(stream).DecompressNewest(); err != nil {
 			return fmt.Errorf("%w: %w; check the disk and its free space", ErrStart, err)
 		}
 	}
@@ -359,7 +353,7 @@ func (e *Server) launch(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered, unloadable: e.cfg.Unloadable}
+	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered}
 	log.syncer = &e.syncer
 	if e.cfg.Leading != nil {
 		log.leading = func(account, stream string) { e.cfg.Leading(s, account, stream) }

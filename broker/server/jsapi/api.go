@@ -66,15 +66,12 @@ type Config struct {
 // Client calls the JetStream API with nats-server's own types, so that no stream setting is lost.
 type Client struct {
 	Config
-	// Recent must be told of each access to a single message in a store.
-	Recent private.RecentBlocks
 	// slots limits the requests in flight to a standalone broker. It is nil in a cluster, where requests may wait for a
 	// leader.
 	slots chan struct{}
 	// In a cluster, these limit the requests of each kind. The meta group applies creations and updates one at a time.
 	reads, creations, updates limiter
 
-	copying Locks  // serializes the copying of each stream's configuration
 	account string // a team's account, or empty for the logs' account
 }
 

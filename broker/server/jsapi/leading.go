@@ -7,7 +7,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/datadir"
-	"geomq/broker/server/private"
 )
 
 // FollowerTimeout is the maximum age of a live follower's last response. Followers respond at least once a second.
@@ -17,26 +16,6 @@ const FollowerTimeout = 1500 * time.Millisecond
 // state without a lock, which is safe only once it reports that it is clustered.
 func IsStreamLeader(s *server.Server, stream string) bool {
 	return s.JetStreamIsClustered() && s.JetStreamIsStreamLeader(datadir.AppAccount, stream)
-}
-
-// LocalCopy returns this broker's copy of a stream, if it is the leader's or follows a live leader. A follower has only
-// committed messages, but may lag or be corrupt, so a message that it does not have may still exist.
-func (c *Client) LocalCopy(stream string) (private.Copy, bool) {
-	s := c.Server()
-	if s == nil {
-		return private.Copy{}, false
-	}
-	found, err := private.StreamOf(s, datadir.AppAccount, stream)
-	if err != nil {
-		return private.Copy{}, false
-	}
-	if !c.Standalone && !IsStreamLeader(s, stream) {
-		if raft, _ := found.Raft(); raft == nil || raft.Leaderless() || !raft.Healthy() {
-			return private.Copy{}, false
-		}
-	}
-	local, err := found.Copy()
-	return local, err == nil
 }
 
 // Assigned reports whether this broker knows that its cluster has placed a copy of a stream on it.

@@ -117,18 +117,6 @@ func (c *Client) NewestAt(ctx context.Context, stream, subject string) (*server.
 	return response.Message, err
 }
 
-// NextAt is like NewestAt for the first message from a sequence on.
-func (c *Client) NextAt(ctx context.Context, stream, subject string, from uint64) (*server.StoredMsg, error) {
-	if store := c.Store(stream); store != nil {
-		if found, _, err := store.LoadNextMsg(subject, !server.IsValidLiteralSubject(subject), from, nil); err == nil { // otherwise the API reports the reason
-			return StoredMsg(found), nil
-		}
-	}
-	var response server.JSApiMsgGetResponse
-	err := c.Read(ctx, "STREAM.MSG.GET."+stream, server.JSApiMsgGetRequest{Seq: from, NextFor: subject}, &response)
-	return response.Message, err
-}
-
 // LastFor returns the newest message for a subject from the local store, or nil. sure is false if an API request is
 // needed.
 func (c *Client) LastFor(ctx context.Context, stream, subject string) (last *server.StoredMsg, sure bool) {
@@ -149,36 +137,16 @@ func lastIn(store server.StreamStore, subject string) (last *server.StoredMsg, s
 	return StoredMsg(&found), true
 }
 
-// Message returns a message from the stream's leader. If there is none, the error has CodeNoMessage.
-func (c *Client) Message(ctx context.Context, stream string, sequence uint64) (*server.StoredMsg, error) {
-	if store := c.Store(stream); store != nil && sequence > 0 && ctx.Err() == nil {
-		defer c.Recent.Used(store, sequence)
-		if found, err := store.LoadMsg(sequence, nil); err == nil { // otherwise the API reports the reason
-			return StoredMsg(found), nil
-		}
-	}
-	var response server.JSApiMsgGetResponse
-	err := c.Call(ctx, "STREAM.MSG.GET."+stream, server.JSApiMsgGetRequest{Seq: sequence}, &response)
-	return response.Message, err
-}
-
 // StoredMsg converts a message of a store to its form in the API.
 func StoredMsg(found *server.StoreMsg) *server.StoredMsg {
 	m := private.AsMessage(found)
 	return &server.StoredMsg{Subject: m.Subject, Sequence: m.Sequence, Header: m.Header, Data: m.Body, Time: time.Unix(0, m.Time).UTC()}
 }
 
-// SyncConfiguration syncs a stream's configuration to disk. The server leaves it in the page cache, but it determines
-// how entries are decoded. It does nothing on a clustered server without a copy.
+// SyncConfiguration syncs a stream's configuration to disk, which the server leaves in the page cache. It does nothing on a
+// clustered server without a copy.
 func (c *Client) SyncConfiguration(stream string) error {
-	if c.Standalone && datadir.HasCopy(c.Data, stream) {
-		return nil // the copy was made after a sync and can replace the original
-	}
-	if err := c.Syncer.SyncConfiguration(c.Data, stream); err != nil || !c.Standalone {
-		return err // a cluster keeps configurations in its meta group
-	}
-	defer c.copying.Lock(stream)()
-	return datadir.CopyConfiguration(c.Data, stream)
+	return c.Syncer.SyncConfiguration(c.Data, stream)
 }
 
 // Create creates a stream, and succeeds if it already exists. It returns a *ConflictError if another stream captures

@@ -17,12 +17,12 @@ import (
 
 func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	const mapped = "API.ACK"
-	s := newSyncedStream(t, jetstream.StreamConfig{}, false)
-	if err := ShortcutAcks(s.server.GlobalAccount(), mapped); err != nil {
+	s, js := startServer(t, t.TempDir())
+	if err := ShortcutAcks(s.GlobalAccount(), mapped); err != nil {
 		t.Fatalf("%v: update ackroute.go", err)
 	}
-	c, replies := pendingMessages(t, s, 4)
-	conn := s.js.Conn()
+	c, replies := pendingMessages(t, js, 4)
+	conn := js.Conn()
 	observer, err := conn.SubscribeSync("$JS.ACK." + stream + ".c.>")
 	must.NoError(t, err)
 	selective, err := conn.SubscribeSync("$JS.*.*.c.*.4.>") // by its stream sequence
@@ -58,14 +58,14 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 }
 
 // pendingMessages creates the consumer c, and returns the ack subjects of n messages that it has delivered.
-func pendingMessages(t *testing.T, s syncedStream, n int) (c jetstream.Consumer, replies []string) {
+func pendingMessages(t *testing.T, js jetstream.JetStream, n int) (c jetstream.Consumer, replies []string) {
 	t.Helper()
-	c, err := s.js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour})
+	c, err := js.CreateConsumer(t.Context(), stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour})
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range n {
-		if _, err := s.js.Publish(t.Context(), "events.a", nil); err != nil {
+		if _, err := js.Publish(t.Context(), "events.a", nil); err != nil {
 			t.Fatal(err)
 		}
 		replies = append(replies, nextDelivery(t, c, 1).Reply())
@@ -82,4 +82,16 @@ func awaitAcks(t *testing.T, c jetstream.Consumer, floor uint64, pending int) {
 		}
 		return err
 	})
+}
+
+func nextDelivery(t *testing.T, c jetstream.Consumer, count uint64) jetstream.Msg {
+	t.Helper()
+	m, err := c.Next()
+	if err != nil {
+		t.Fatalf("waiting for delivery %d: %v", count, err)
+	}
+	if meta, err := m.Metadata(); err != nil || meta.NumDelivered != count {
+		t.Fatalf("got the delivery %+v, %v; want number %d", meta, err, count)
+	}
+	return m
 }

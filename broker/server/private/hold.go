@@ -5,19 +5,13 @@ import (
 	"fmt"
 	"reflect"
 	"sync"
-
-	"github.com/nats-io/nats-server/v2/server"
 )
 
 // consumer is a consumer of a running stream.
 type consumer struct {
-	mu       *sync.RWMutex // guards the fields below
-	cfg      *server.ConsumerConfig
-	next     *uint64
-	ackFloor *uint64
-	pending  *map[uint64]*server.Pending
-	wake     *chan struct{}
-	resets   reflect.Value
+	mu     *sync.RWMutex // guards the fields below
+	wake   *chan struct{}
+	resets reflect.Value
 }
 
 func consumerOf(v reflect.Value) (*consumer, error) {
@@ -26,9 +20,7 @@ func consumerOf(v reflect.Value) (*consumer, error) {
 	if c.resets.Kind() != reflect.Map || c.resets.Type().Key().Kind() != reflect.String {
 		return nil, fmt.Errorf("%w: a consumer has no map rsm", ErrUnsupported)
 	}
-	return c, errors.Join(fieldPtr(parts, "mu", &c.mu), fieldPtr(parts, "cfg", &c.cfg), fieldPtr(parts, "sseq", &c.next),
-		fieldPtr(parts, "asflr", &c.ackFloor), fieldPtr(parts, "pending", &c.pending),
-		fieldPtr(parts, "mch", &c.wake))
+	return c, errors.Join(fieldPtr(parts, "mu", &c.mu), fieldPtr(parts, "mch", &c.wake))
 }
 
 // setHold adds or removes a reason to hold the consumer back. The caller must hold its lock.

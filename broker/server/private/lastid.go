@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -19,8 +21,11 @@ import (
 // proposed. The leader replaces it with Nats-Expected-Last-Sequence, which the server checks before the proposal.
 
 const (
-	// wrongIDPrefix is the verdict of a message that expects another ID. Its argument is the stream's last ID.
-	wrongIDPrefix = verdictPrefix + "WRONGID."
+	// wrongIDPrefix and the stream's last ID precede the reply subject of a message that expects another ID. Clients cannot forge
+	// that, because the server refuses reply and deliver subjects below $JS.EVENT.
+	wrongIDPrefix = "$JS.EVENT.GEOMQ.WRONGID."
+	// mismatchHeader makes the server reject a message, because no stream has this name.
+	mismatchHeader = "NATS/1.0\r\n" + server.JSExpectedStream + ": no.stream\r\n\r\n"
 	// impossibleSequence is higher than any stream reaches.
 	impossibleSequence = 1 << 62
 	// lastIDTimeout limits the wait for the stream's lock, whose holder may be waiting for the inbound queue.
@@ -29,6 +34,8 @@ const (
 
 // lastIDChecker checks Nats-Expected-Last-Msg-Id for one stream.
 type lastIDChecker struct {
+	size func(*inbound) uint64 // the server's own
+
 	mu       *sync.RWMutex // the stream's; guards the fields below
 	id       *string
 	sequence *uint64
@@ -38,6 +45,37 @@ func lastIDCheckerOf(s Stream) (*lastIDChecker, error) {
 	c := &lastIDChecker{}
 	parts := s.at.Elem()
 	return c, errors.Join(fieldPtr(parts, "mu", &c.mu), fieldPtr(parts, "lmsgId", &c.id), fieldPtr(parts, "lseq", &c.sequence))
+}
+
+// CheckLastMessageID makes the stream check Nats-Expected-Last-Msg-Id before it proposes a message, until it stops. Later calls for
+// the same stream have no effect.
+func (s Stream) CheckLastMessageID() error {
+	inMu, inSize, inErr := s.inboundHook()
+	outMu, outSize, outErr := s.outboundHook()
+	c, checkerErr := lastIDCheckerOf(s)
+	if err := errors.Join(inErr, outErr, checkerErr); err != nil {
+		return err
+	}
+	outMu.Lock()
+	*outSize = outboundQueue{outMu}.observe
+	outMu.Unlock()
+
+	inMu.Lock()
+	defer inMu.Unlock()
+	c.size = *inSize
+	if c.size == nil {
+		return fmt.Errorf("%w: a stream's inbound queue has no size limit", ErrUnsupported)
+	}
+	if reflect.ValueOf(c.size).Pointer() != reflect.ValueOf(c.observe).Pointer() { // all checkers have the same code
+		*inSize = c.observe
+	}
+	return nil
+}
+
+// observe is the size function of the inbound queue.
+func (c *lastIDChecker) observe(m *inbound) uint64 {
+	c.translate(m)
+	return c.size(m)
 }
 
 // last returns the ID and the sequence of the last stored message. If the stream stays locked, the ID is empty, which no
@@ -83,21 +121,43 @@ func (c *lastIDChecker) translate(m *inbound) {
 }
 
 // applyWrongID removes wrongIDPrefix from the destination of a reply, and gives the reply the error of a wrong ID.
-func applyWrongID(destination string, reply []byte) (string, []byte) {
-	rest, found := strings.CutPrefix(destination, wrongIDPrefix)
+func applyWrongID(m *outbound) {
+	rest, found := strings.CutPrefix(m.Destination, wrongIDPrefix)
 	if !found {
-		return destination, reply
+		return
 	}
-	encoded, destination, _ := strings.Cut(rest, ".")
+	var encoded string
+	encoded, m.Destination, _ = strings.Cut(rest, ".")
+	id, _ := base64.RawURLEncoding.DecodeString(encoded) // translate has encoded it
+
+	// The server sends Buffer, and splits it at the length of Header.
+	reply := AsMessage(&m.Message)
+	split := len(reply.Header)
+	reply.Buffer = slices.Concat(reply.Header, withWrongID(reply.Body, string(id)))
+	reply.Header = reply.Buffer[:split:split]
+	reply.Body = reply.Buffer[split:]
+}
+
+// withWrongID replaces the error of a wrong sequence in a reply.
+func withWrongID(reply []byte, id string) []byte {
 	var response server.JSPubAckResponse
 	if json.Unmarshal(reply, &response) != nil || response.Error == nil {
-		return destination, reply
+		return reply
 	}
 	if !server.IsNatsErr(response.Error, server.JSStreamWrongLastSequenceErrF) {
-		return destination, reply
+		return reply
 	}
-	id, _ := base64.RawURLEncoding.DecodeString(encoded) // translate has encoded it
-	response.Error = server.NewJSStreamWrongLastMsgIDError(string(id))
+	response.Error = server.NewJSStreamWrongLastMsgIDError(id)
 	refusal, _ := json.Marshal(response) // it was unmarshalled
-	return destination, withErrorOf(reply, refusal)
+	return withErrorOf(reply, refusal)
+}
+
+// withErrorOf replaces the error in a reply, if it has one, with that of refusal. A refused message of a fast-ingest batch can
+// cause several replies, which also report the batch's progress.
+func withErrorOf(reply, refusal []byte) []byte {
+	var old, next struct{ Error json.RawMessage }
+	if json.Unmarshal(reply, &old) != nil || json.Unmarshal(refusal, &next) != nil || old.Error == nil {
+		return reply
+	}
+	return bytes.Replace(reply, old.Error, next.Error, 1)
 }

@@ -3,6 +3,7 @@ package private
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -34,7 +35,7 @@ var pacers sync.Map
 // Refresh finds the queues of new streams and Raft groups, and forgets those that were removed.
 func (q *Queues) Refresh(s *server.Server) error {
 	var registry *sync.Map
-	nodes, err := RaftNodes(s)
+	nodes, err := raftNodes(s)
 	if err := errors.Join(err, fieldPtr(reflect.ValueOf(s).Elem(), "ipQueues", &registry)); err != nil {
 		return err
 	}
@@ -150,7 +151,7 @@ func watchUncommitted(node server.RaftNode) (watchedQueue, error) {
 	}}, err
 }
 
-// paceKey holds a consumer back, like holdKey.
+// paceKey is the reason for which a consumer is held back.
 const paceKey = "held for memory"
 
 // PacedConsumer is a JetStream consumer. It is comparable.
@@ -225,4 +226,17 @@ func (q outboundQueue) pace(m *outbound) {
 	if pacer, ok := pacers.Load(q.mu); ok {
 		pacer.(func(*outbound))(m)
 	}
+}
+
+// raftNodes returns the server's members of all Raft groups.
+func raftNodes(s *server.Server) ([]server.RaftNode, error) {
+	var mu *sync.RWMutex
+	var nodes *map[string]server.RaftNode
+	parts := reflect.ValueOf(s).Elem()
+	if err := errors.Join(fieldPtr(parts, "rnMu", &mu), fieldPtr(parts, "raftNodes", &nodes)); err != nil {
+		return nil, err
+	}
+	mu.RLock()
+	defer mu.RUnlock()
+	return slices.AppendSeq(make([]server.RaftNode, 0, len(*nodes)), maps.Values(*nodes)), nil
 }

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"reflect"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -47,101 +46,12 @@ func Names(s *server.Server, account string) (names []string, err error) {
 	return names, nil
 }
 
-// allStreams returns the server's copies of the streams of all accounts.
-func allStreams(s *server.Server) (streams []Stream, err error) {
-	var accounts *sync.Map
-	if err := fieldPtr(reflect.ValueOf(s).Elem(), "accounts", &accounts); err != nil {
-		return nil, err
-	}
-	for _, account := range accounts.Range {
-		jetStream, err := lockedField(reflect.ValueOf(account), "js")
-		if err != nil {
-			continue // the account has no JetStream
-		}
-		mu := lockOf(jetStream)
-		pollRLock(mu)
-		for _, stream := range field(jetStream.Elem(), "streams").Seq2() {
-			streams = append(streams, Stream{stream})
-		}
-		mu.RUnlock()
-	}
-	return streams, nil
-}
-
-// storeOwners returns the server's Raft groups and streams.
-func storeOwners(s *server.Server) (owners []reflect.Value, err error) {
-	groups, groupsErr := RaftNodes(s)
-	streams, streamsErr := allStreams(s)
-	for _, group := range groups {
-		owners = append(owners, reflect.ValueOf(group))
-	}
-	for _, stream := range streams {
-		owners = append(owners, stream.at)
-	}
-	return owners, errors.Join(groupsErr, streamsErr)
-}
-
-// errNoStore means that a stream has no store, like one that is offline because a newer server created it.
-var errNoStore = errors.New("the stream has no store")
-
-// ownedStore returns the store of a stream, or the log of a Raft group.
-func ownedStore(owner reflect.Value) (reflect.Value, error) {
-	if !field(owner.Elem(), "wal").IsValid() {
-		store, err := Stream{owner}.Store()
-		if err != nil && field(owner.Elem(), "store").IsValid() {
-			err = errNoStore
-		}
-		return reflect.ValueOf(store), err
-	}
-	var wal *server.WAL // never changes
-	if err := fieldPtr(owner.Elem(), "wal", &wal); err != nil {
-		return reflect.Value{}, err
-	}
-	return reflect.ValueOf(*wal), nil
-}
-
-// StoreUsed returns the number of bytes that the server counts against its max_file_store: those of its own copies
-// of the streams of all accounts. account may be any account with JetStream.
-func StoreUsed(s *server.Server, account string) (uint64, error) {
-	used, err := storeUsage(s, account)
-	if err != nil {
-		return 0, err
-	}
-	return uint64(max(atomic.LoadInt64(used), 0)), nil
-}
-
-// storeUsage returns the atomic counter behind StoreUsed.
-func storeUsage(s *server.Server, account string) (used *int64, err error) {
-	ofAccount, err := jetStreamOf(s, account)
-	if err != nil {
-		return nil, err
-	}
-	ofServer, err := lockedField(ofAccount, "js")
-	if err != nil {
-		return nil, err
-	}
-	err = fieldPtr(ofServer.Elem(), "storeUsed", &used)
-	return used, err
-}
-
 func jetStreamOf(s *server.Server, account string) (reflect.Value, error) {
 	found, err := s.LookupAccount(account)
 	if err != nil {
 		return reflect.Value{}, err
 	}
 	return lockedField(reflect.ValueOf(found), "js")
-}
-
-// Raft returns the stream's Raft node, or nil for a single copy.
-func (s Stream) Raft() (server.RaftNode, error) {
-	var mu *sync.RWMutex
-	var node *server.RaftNode
-	if err := errors.Join(fieldPtr(s.at.Elem(), "mu", &mu), fieldPtr(s.at.Elem(), "node", &node)); err != nil {
-		return nil, err
-	}
-	pollRLock(mu)
-	defer mu.RUnlock()
-	return *node, nil
 }
 
 // Store returns the stream's message store.

@@ -11,6 +11,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server/avl"
 
+	"geomq/broker/server/blockfile"
 	"geomq/geo"
 	"geomq/geo/varint"
 	"geomq/internal/sys"
@@ -80,8 +81,8 @@ type index struct {
 //	newest-block  its checksum:8  checksum:8
 func readIndex(msgs, stream string) *index {
 	data, _ := os.ReadFile(filepath.Join(msgs, "index.db"))
-	end := max(len(data)-checksumSize, 0)
-	hash := newHash(stream)
+	end := max(len(data)-blockfile.ChecksumSize, 0)
+	hash := blockfile.NewHash(stream)
 	hash.Write(data[:end])
 	body, isKnown := bytes.CutPrefix(data[:end], []byte("\x0b\x04"))
 	if !isKnown || !bytes.Equal(hash.Sum(nil), data[end:]) {
@@ -128,7 +129,7 @@ func readIndex(msgs, stream string) *index {
 		x.addPresent(offsets, deleted)
 	}
 	x.newest = uint32(r.Uint())
-	x.checksum = r.Next(checksumSize)
+	x.checksum = r.Next(blockfile.ChecksumSize)
 	if r.Failed() {
 		return nil
 	}

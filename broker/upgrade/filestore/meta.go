@@ -14,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/server/blockfile"
 	"geomq/geo/varint"
 )
 
@@ -38,7 +39,7 @@ func ReadMeta(dir, spare string) (Meta, error) {
 	checksum, _ := os.ReadFile(filepath.Join(dir, server.JetStreamMetaFileSum))
 	var found *Meta
 	for _, candidate := range []string{path, spare} {
-		text, err := readFile(candidate)
+		text, err := blockfile.ReadFile(candidate)
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return Meta{}, err
 		}
@@ -50,7 +51,7 @@ func ReadMeta(dir, spare string) (Meta, error) {
 		if file, err := os.Stat(candidate); err == nil {
 			meta.Modified = file.ModTime()
 		}
-		hash := newHash(stream)
+		hash := blockfile.NewHash(stream)
 		hash.Write(text)
 		if hex.EncodeToString(hash.Sum(nil)) == string(checksum) {
 			return meta, nil
@@ -80,11 +81,11 @@ func ReadConsumers(dir string) (all []Consumer, lost []string, _ error) {
 		return nil, nil, err
 	}
 	for _, name := range names {
-		text, metaErr := readFile(filepath.Join(dir, name.Name(), server.JetStreamMetaFile))
+		text, metaErr := blockfile.ReadFile(filepath.Join(dir, name.Name(), server.JetStreamMetaFile))
 		if errors.Is(metaErr, fs.ErrNotExist) { // it was being created or deleted
 			continue
 		}
-		state, stateErr := readFile(filepath.Join(dir, name.Name(), "o.dat"))
+		state, stateErr := blockfile.ReadFile(filepath.Join(dir, name.Name(), "o.dat"))
 		if errors.Is(stateErr, fs.ErrNotExist) {
 			stateErr = nil
 		}

@@ -3,6 +3,7 @@ package filestore
 import (
 	"bytes"
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -15,9 +16,13 @@ import (
 
 	"github.com/klauspost/compress/s2"
 
+	"geomq/broker/server/blockfile"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
+
+// sectorSize is the smallest sector. A kill or a full disk interrupts a write only at a multiple of it.
+const sectorSize = 512
 
 // sampleBytes is how much of each file is compressed to estimate the ratio.
 const sampleBytes = 256 << 10
@@ -88,11 +93,11 @@ func listBlocks(msgs string) (blocks []blockFile, _ error) {
 	return blocks, nil
 }
 
-func (f *Files) read(ctx context.Context, number uint32) (*block, error) {
+func (f *Files) read(ctx context.Context, number uint32) (*blockfile.Block, error) {
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	return readBlock(filepath.Join(f.msgs, fmt.Sprintf("%d.blk", number)), f.stream, number)
+	return blockfile.Files(filepath.Dir(f.msgs)).Read(number)
 }
 
 // Scan reads all files in the directory of a stream, and passes the size of each block file to progress. In a compacted stream,
@@ -110,7 +115,7 @@ func Scan(ctx context.Context, dir string, compacted bool, progress func(bytes i
 			return nil, err
 		}
 		s.addBlock(&f.blocks[i], b)
-		progress(int64(b.fileSize))
+		progress(int64(b.FileSize))
 	}
 	s.finish(dir)
 	return f, nil
@@ -136,39 +141,39 @@ type scanner struct {
 	headIsCorrupt bool
 }
 
-func (s *scanner) addBlock(file *blockFile, b *block) {
+func (s *scanner) addBlock(file *blockFile, b *blockfile.Block) {
 	s.mayLack = true
 	file.offsets.First = s.last + 1
-	for r := range b.records {
+	for r := range b.Records {
 		s.addRecord(file.number, r)
 	}
 	file.offsets.Last = s.last
-	s.Corrupt = s.Corrupt || b.corruptTail
-	if b.corruptTail || b.torn {
+	s.Corrupt = s.Corrupt || b.CorruptTail
+	if b.CorruptTail || b.Torn {
 		s.unreadable++
 	}
-	if len(b.data) > 0 || b.corruptTail { // the server may have begun an empty file after it
-		s.CorruptTail = b.corruptTail || (b.torn && b.fileSize%sectorSize != 0)
+	if len(b.Data) > 0 || b.CorruptTail { // the server may have begun an empty file after it
+		s.CorruptTail = b.CorruptTail || (b.Torn && b.FileSize%sectorSize != 0)
 	}
 	if x := s.index; x != nil {
-		unchanged := bytes.HasSuffix(b.data, x.checksum) || (len(b.data) == 0 && le.Uint64(x.checksum) == 0)
+		unchanged := bytes.HasSuffix(b.Data, x.checksum) || (len(b.Data) == 0 && binary.LittleEndian.Uint64(x.checksum) == 0)
 		s.indexIsCurrent = file.number == x.newest && unchanged
 	}
 
-	size := int64(len(b.data))
+	size := int64(len(b.Data))
 	s.Bytes += size
-	sample := b.data[:min(size, sampleBytes)]
+	sample := b.Data[:min(size, sampleBytes)]
 	if compressed := s2.EstimateBlockSize(sample); compressed > 0 {
 		size = size * int64(compressed) / int64(len(sample))
 	}
 	s.Compressed += size
 }
 
-func (s *scanner) addRecord(block uint32, r *record) {
-	s.unreadable += r.unreadable
+func (s *scanner) addRecord(block uint32, r *blockfile.Record) {
+	s.unreadable += r.Unreadable
 	s.Corrupt = s.Corrupt || s.unreadable > 0
 	switch {
-	case r.flags&tombstoneFlag != 0:
+	case r.IsTombstone():
 		s.tombstones = append(s.tombstones, r.Offset)
 		return
 	case r.Offset == 0:
@@ -179,7 +184,7 @@ func (s *scanner) addRecord(block uint32, r *record) {
 	}
 	switch {
 	case s.unreadable > 0 && s.last == 0 && s.compacted: // it has no floor, and the bytes had room for these
-		lost := min(geo.Offset(s.unreadable/minRecord+1), r.Offset-1)
+		lost := min(geo.Offset(s.unreadable/blockfile.MinRecord+1), r.Offset-1)
 		s.Damaged = appendRange(s.Damaged, r.Offset-lost, r.Offset-1)
 	case s.last == 0: // see lostFront
 	case s.unreadable > 0:
@@ -187,7 +192,7 @@ func (s *scanner) addRecord(block uint32, r *record) {
 	case s.mayLack && !s.compacted:
 		s.Suspect = appendRange(s.Suspect, s.last+1, r.Offset-1)
 	}
-	if r.isMessage() {
+	if r.IsMessage() {
 		if s.headBlock == 0 {
 			s.headBlock = block
 			s.headIsCorrupt = s.unreadable > 0
@@ -287,8 +292,8 @@ func (f *Files) ReadOffsets(ctx context.Context, offsets geo.Ranges) iter.Seq2[*
 				yield(nil, err)
 				return
 			}
-			for r := range b.records {
-				if len(left) == 0 || !r.isMessage() || r.Offset != left[0].First {
+			for r := range b.Records {
+				if len(left) == 0 || !r.IsMessage() || r.Offset != left[0].First {
 					continue
 				}
 				if !yield(&r.Entry, nil) {

@@ -1,4 +1,4 @@
-package filestore
+package blockfile
 
 import (
 	"bytes"
@@ -25,88 +25,101 @@ import (
 // A compressed file has the prefix "cmp", and an S2 stream of everything but the last checksum, which follows it.
 const (
 	recordStart  = 22
-	checksumSize = 8
-	minRecord    = recordStart + checksumSize
+	ChecksumSize = 8
+	MinRecord    = recordStart + ChecksumSize
 
 	hasHeader     = 1 << 31 // in the length
 	skippedFlag   = 1 << 63 // in the sequence: it has no message
 	tombstoneFlag = 1 << 62 // in the sequence: its message, in this file or an earlier one, is deleted
 
 	compressedStart = "cmp\x01"
-	// sectorSize is the smallest sector. A kill or a full disk interrupts a write only at a multiple of it.
-	sectorSize = 512
 )
 
 var le = binary.LittleEndian
 
-// record is a message, a skipped sequence or a tombstone. One with the offset 0 is padding, with which geomq replaced corrupt bytes.
-type record struct {
+// Record is a message, a skipped sequence or a tombstone. One with the offset 0 is padding, with which geomq replaced corrupt bytes.
+type Record struct {
 	entry.Entry
 	flags uint64
-	// unreadable counts the bytes between the previous record and this one.
-	unreadable int
+	// Unreadable counts the bytes between the previous record and this one.
+	Unreadable int
+	// end is the position after the record in Block.Data.
+	end int
 }
 
-func (r *record) isMessage() bool { return r.flags == 0 && r.Offset > 0 }
+// IsMessage reports whether the record has a message.
+func (r *Record) IsMessage() bool { return r.flags == 0 && r.Offset > 0 }
 
-// block is the content of a block file.
-type block struct {
+// IsTombstone reports whether the record deletes the message at its offset.
+func (r *Record) IsTombstone() bool { return r.flags&tombstoneFlag != 0 }
+
+// Block is the content of a block file.
+type Block struct {
 	hash *highwayhash.Digest64
-	sum  [checksumSize]byte
-	data []byte // decompressed
+	sum  [ChecksumSize]byte
+	Data []byte // decompressed
 
-	fileSize int
-	// corruptTail is set if the file ends with unreadable bytes. torn is set instead if they are the beginning of a record.
-	corruptTail, torn bool
+	FileSize   int
+	compressed bool
+	// CorruptTail is set if the file ends with unreadable bytes. Torn is set instead if they are the beginning of a record.
+	CorruptTail, Torn bool
 }
 
-// newHash returns the server's checksum function for a key.
-func newHash(key string) *highwayhash.Digest64 {
+// NewHash returns the server's checksum function for a key.
+func NewHash(key string) *highwayhash.Digest64 {
 	sum := sha256.Sum256([]byte(key))
 	hash, _ := highwayhash.NewDigest64(sum[:]) // fails only for another key length
 	return hash
 }
 
-func readBlock(path, stream string, number uint32) (*block, error) {
-	data, err := readFile(path)
+// hashOf returns the checksum function of a block's records.
+func (f Files) hashOf(number uint32) *highwayhash.Digest64 {
+	return NewHash(fmt.Sprintf("%s-%d", f.stream(), number))
+}
+
+// Read reads a block file.
+func (f Files) Read(number uint32) (*Block, error) {
+	data, err := ReadFile(f.Path(number))
 	if err != nil {
 		return nil, err
 	}
-	b := &block{hash: newHash(fmt.Sprintf("%s-%d", stream, number)), fileSize: len(data)}
-	b.data, b.corruptTail = decompress(data)
+	b := &Block{hash: f.hashOf(number), FileSize: len(data)}
+	b.compressed = bytes.HasPrefix(data, []byte(compressedStart))
+	b.Data, b.CorruptTail = decompress(data)
 	return b, nil
 }
 
-// records yields the records that have a valid checksum. They alias the block. It sets corruptTail and torn when it reaches the end.
-func (b *block) records(yield func(*record) bool) {
+// Records yields the records that have a valid checksum. They alias the block. It sets CorruptTail and Torn when it reaches the end.
+func (b *Block) Records(yield func(*Record) bool) {
 	var last geo.Offset // of the last message
-	var r record
+	var r Record
 	end := 0 // of the last record
-	for at := 0; at+minRecord <= len(b.data); {
+	for at := 0; at+MinRecord <= len(b.Data); {
 		length := 0
-		if at == end || isPlausible(b.data[at:], last) {
-			length = b.decode(b.data[at:], &r)
+		if at == end || isPlausible(b.Data[at:], last) {
+			length = b.decode(b.Data[at:], &r)
 		}
 		if length == 0 {
 			at++
 			continue
 		}
-		r.unreadable = at - end
-		if r.isMessage() {
+		r.Unreadable = at - end
+		if r.IsMessage() {
 			last = max(last, r.Offset)
 		}
 		at += length
 		end = at
+		r.end = end
 		if !yield(&r) {
 			return
 		}
 	}
-	switch rest := b.data[end:]; {
+	switch rest := b.Data[end:]; {
 	case len(rest) == 0:
-	case len(rest) < minRecord, lengthOf(rest) > len(rest) && isPlausible(rest, last):
-		b.torn = true
+	case len(rest) < MinRecord, lengthOf(rest) > len(rest) && isPlausible(rest, last):
+		b.Torn = true
 	default:
-		b.corruptTail = true
+		b.CorruptTail = true
 	}
 }
 
@@ -122,20 +135,20 @@ func isPlausible(data []byte, last geo.Offset) bool {
 	length := lengthOf(data)
 	sequence := le.Uint64(data[4:])
 	isLater := sequence > uint64(last) // flags make it so
-	return length >= minRecord && length <= maxLength && isLater && sequence&^(skippedFlag|tombstoneFlag) <= uint64(last)+maxSkip
+	return length >= MinRecord && length <= maxLength && isLater && sequence&^(skippedFlag|tombstoneFlag) <= uint64(last)+maxSkip
 }
 
 // decode returns the length of the record with which data begins, or 0 if that is invalid.
-func (b *block) decode(data []byte, r *record) int {
+func (b *Block) decode(data []byte, r *Record) int {
 	length := lengthOf(data)
-	if length < minRecord || length > len(data) {
+	if length < MinRecord || length > len(data) {
 		return 0
 	}
 	sequence := le.Uint64(data[4:])
 	r.flags = sequence & (skippedFlag | tombstoneFlag)
 	r.Offset = geo.Offset(sequence &^ r.flags)
 	r.Time = int64(le.Uint64(data[12:]))
-	rest := data[recordStart : length-checksumSize]
+	rest := data[recordStart : length-ChecksumSize]
 	size := int(le.Uint16(data[20:]))
 	if size > len(rest) {
 		return 0
@@ -158,7 +171,7 @@ func (b *block) decode(data []byte, r *record) int {
 	for _, field := range [...][]byte{data[4:20], r.Subject, r.Header, r.Body} {
 		b.hash.Write(field)
 	}
-	if !bytes.Equal(b.hash.Sum(b.sum[:0]), data[length-checksumSize:length]) {
+	if !bytes.Equal(b.hash.Sum(b.sum[:0]), data[length-ChecksumSize:length]) {
 		return 0
 	}
 	return length
@@ -171,7 +184,7 @@ func decompress(data []byte) (content []byte, failed bool) {
 	}
 	var info server.CompressionInfo
 	start, err := info.UnmarshalMetadata(data)
-	end := len(data) - checksumSize
+	end := len(data) - ChecksumSize
 	if err != nil || start == 0 || start > end {
 		return nil, true
 	}
@@ -182,9 +195,9 @@ func decompress(data []byte) (content []byte, failed bool) {
 	return append(out.Bytes(), data[end:]...), false
 }
 
-// readFile is like os.ReadFile, but returns zeros for the pages that the disk cannot read. If there are many, the disk as a whole is
+// ReadFile is like os.ReadFile, but returns zeros for the pages that the disk cannot read. If there are many, the disk as a whole is
 // failing or was disconnected, and it returns the error.
-func readFile(path string) ([]byte, error) {
+func ReadFile(path string) ([]byte, error) {
 	const (
 		pageSize    = 4 << 10
 		maxBadPages = 16

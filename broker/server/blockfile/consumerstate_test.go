@@ -1,4 +1,4 @@
-package private
+package blockfile
 
 import (
 	"os"
@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/server/private"
 	"geomq/internal/testkit/must"
 )
 
@@ -19,7 +20,8 @@ func serverConsumerState(t *testing.T) []byte {
 		Pending:     map[uint64]*server.Pending{2: {Sequence: 6, Timestamp: time.Now().UnixNano()}},
 		Redelivered: map[uint64]uint64{2: 1},
 	}
-	store := must.Get(newSyncedStream(t, jetstream.StreamConfig{}, false).Store())(t)
+	s, _ := startStream(t, t.TempDir(), jetstream.NoCompression)
+	store := must.Get(private.StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream))(t)
 	consumer := must.Get(store.ConsumerStore("c", time.Now(), &server.ConsumerConfig{Durable: "c", AckPolicy: server.AckExplicit}))(t)
 	must.NoError(t, consumer.Update(state))
 	return must.Get(consumer.EncodedState())(t)

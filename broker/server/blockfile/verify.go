@@ -1,4 +1,4 @@
-package private
+package blockfile
 
 import (
 	"bytes"
@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"geomq/geo"
 	"geomq/internal/sys"
 )
 
@@ -52,7 +53,7 @@ func (f Files) Verify(indexed bool) (*Damage, error) {
 	}
 	newest := numbers[len(numbers)-1]
 	for _, number := range numbers {
-		data, err := readFile(blockPath(f.msgs(), number))
+		b, err := f.Read(number)
 		if errors.Is(err, fs.ErrNotExist) {
 			if x == nil {
 				continue // a running server has removed it
@@ -62,11 +63,10 @@ func (f Files) Verify(indexed bool) (*Damage, error) {
 		if err != nil {
 			return nil, err
 		}
-		file := codecOf(f.stream(), number).decode(data)
-		count, length := validPrefix(data, file.records)
-		truncated := x != nil && x.listsMore(number, file.records)
-		if truncated || !file.intact() {
-			return &Damage{Block: number, Position: length, Tail: number == newest && count == len(file.records)}, nil
+		valid := scanBlock(b)
+		truncated := x != nil && x.listsAfter(number, valid.last)
+		if truncated || valid.hasMore || b.CorruptTail || b.Torn {
+			return &Damage{Block: number, Position: valid.length, Tail: number == newest && !valid.hasMore}, nil
 		}
 	}
 	return nil, nil
@@ -78,27 +78,35 @@ func (f Files) purging() bool {
 	return err == nil
 }
 
-// listsMore reports whether the index has a message in a block after the block's last record.
-func (x *index) listsMore(number uint32, records []record) bool {
+// listsAfter reports whether the index has a message in a block after the offset last.
+func (x *index) listsAfter(number uint32, last geo.Offset) bool {
 	at := slices.IndexFunc(x.blocks, func(b indexBlock) bool { return b.number == number })
 	if at < 0 {
 		return false
 	}
 	b := &x.blocks[at]
-	return b.holds(b.last) && !slices.ContainsFunc(records, func(r record) bool { return r.sequence() >= b.last })
+	return b.holds(b.last) && uint64(last) < b.last
 }
 
-// validPrefix returns how many of the records are at the start of data without a gap, and their length in bytes.
-func validPrefix(data []byte, records []record) (count, length int) {
-	for i := range records {
-		end := length + int(records[i].size())
-		if end > len(data) || !bytes.Equal(data[end-checksumSize:end], records[i].checksum) {
-			break
+// validPrefix describes the records with which a file begins.
+type validPrefix struct {
+	length  int        // in bytes; 0 for a compressed file, which cannot be truncated
+	hasMore bool       // valid records follow it
+	last    geo.Offset // the highest offset of all valid records
+}
+
+func scanBlock(b *Block) (p validPrefix) {
+	gap := false
+	for r := range b.Records {
+		p.last = max(p.last, r.Offset)
+		gap = gap || r.Unreadable > 0
+		if !gap && !b.compressed {
+			p.length = r.end
 		}
-		count++
-		length = end
 	}
-	return count, length
+	damaged := b.CorruptTail || b.Torn
+	p.hasMore = gap || (b.compressed && damaged && p.last > 0)
+	return p
 }
 
 // Truncate removes everything from the damage onwards. If it is interrupted, Verify still reports the damage.
@@ -108,7 +116,7 @@ func (f Files) Truncate(damage Damage) error {
 		return err
 	}
 	for _, number := range slices.Backward(numbers) {
-		path := blockPath(f.msgs(), number)
+		path := f.Path(number)
 		switch {
 		case number > damage.Block:
 			err = os.Remove(path)
@@ -131,35 +139,16 @@ func replaceWithPrefix(path string, length int) error {
 	return sys.ReplaceFileDurably(path, prefix)
 }
 
-// DropInvalid replaces each damaged block file with its valid records. The server would drop the records after an
-// invalid one too.
-func (f Files) DropInvalid() error {
-	numbers, err := f.Blocks()
-	if err != nil {
-		return err
-	}
-	if err := f.DropIndex(); err != nil {
-		return err
-	}
-	for _, number := range numbers {
-		file, err := f.read(f.msgs(), number)
-		if err == nil && !file.intact() {
-			err = sys.ReplaceFileDurably(blockPath(f.msgs(), number), codecOf(f.stream(), number).encode(file.records))
-		}
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
+// ValidSnapshot reports whether data is a snapshot of a Raft group.
+func ValidSnapshot(group string, data []byte) bool { return hasChecksum(group, data) }
 
-// ValidSnapshot reports whether data is a snapshot of a Raft group, which ends with a checksum.
-func ValidSnapshot(group string, data []byte) bool {
-	end := len(data) - checksumSize
+// hasChecksum reports whether data ends with the checksum of its other bytes.
+func hasChecksum(key string, data []byte) bool {
+	end := len(data) - ChecksumSize
 	if end < 0 {
 		return false
 	}
-	hash := newHash(group)
+	hash := NewHash(key)
 	hash.Write(data[:end])
 	return bytes.Equal(hash.Sum(nil), data[end:])
 }
