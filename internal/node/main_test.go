@@ -13,7 +13,7 @@ func TestMain(m *testing.M) {
 		"TestApplicationsConsumeInCluster",
 		"TestSlaveTakesOverAfterCleanShutdown",
 		"TestOriginRecoversFromOldDisk",
-		"TestReplicaWithHoleIsRebuilt",
+		"TestHoleInAllHoldersIsKept",
 		"TestScrubReplacesCorruptEntry",
 		"TestAutomaticFailoverAndFailback",
 		"TestDrainAndFailback",
