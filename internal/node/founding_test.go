@@ -1,10 +1,17 @@
 package node_test
 
 import (
+	"context"
+	"crypto/rand"
+	"fmt"
 	"slices"
 	"testing"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"geomq/geo"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -46,5 +53,31 @@ func TestClusterRecoversAfterLosingMostDisks(t *testing.T) {
 	replicateEvent(survivor, "after the second loss")
 	if offsets := w.awaitEqual(survivor, "eu-west"); !slices.Equal(offsets[:31], upTo(31)) {
 		t.Errorf("the log has the offsets %v", offsets)
+	}
+}
+
+// A rollout stops the next broker as soon as this one is ready.
+func TestBrokerIsNotReadyUntilItsCopiesHaveCaughtUp(t *testing.T) {
+	t.Parallel()
+	w, brokers := newCluster(t)
+	follower := brokers[0]
+	if w.leader(follower) == follower {
+		follower = brokers[1]
+	}
+	w.stop(follower)
+	const messages = 100
+	js := w.client(w.leader(brokers[2]))
+	body := make([]byte, 512<<10)
+	for i := range messages {
+		rand.Read(body)
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
+			_, err := js.Publish(ctx, "orders.created.1", body, jetstream.WithMsgID(fmt.Sprint(i)))
+			return err
+		})
+	}
+	w.start(follower)
+	testkit.Await(t, startTimeout, func(context.Context) error { return w.nodes[follower].Backend().Ready() })
+	if own := must.Get(w.storage(follower).Copy(orders))(t).Range(); own.Last < messages {
+		t.Errorf("it is ready with offsets %s of %d", own, messages)
 	}
 }

@@ -198,13 +198,8 @@ func (w *worker) work(ctx context.Context) {
 	wg.Go(func() { w.components.confirmations.Lead(ctx, w.Log) })
 	wg.Go(func() { w.components.migration.Work(ctx, w.Log) })
 	wg.Go(func() { w.components.delayed.Work(ctx, w.Log) })
-	if err := w.queue.TakeOver(ctx); err != nil {
+	if err := w.queue.TakeOver(); err != nil {
 		w.Logger.Error("could not take over a queue that was moved here", "error", err)
-	}
-	if w.shared.Role.SharesStreams() { // another broker may have restored entries since this one started
-		if err := w.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
-			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "error", err)
-		}
 	}
 	w.origin.Seal(ctx)
 }

@@ -14,12 +14,14 @@ type Copy struct {
 	Master bool `json:"master"`
 	// InSync reports whether the copy is caught up with the master, or was very recently.
 	InSync bool `json:"inSync"`
+	// OutOfSyncSeconds is how long a copy on a reachable broker of a cluster has not been in sync.
+	OutOfSyncSeconds float64 `json:"outOfSyncSeconds,omitempty"`
 	// Diff is a slave's lag in writes. SlaveAckOffset is a lower bound on the offset it has acknowledged; for the
 	// master it is the last offset.
 	Diff           uint64     `json:"diff"`
 	SlaveAckOffset geo.Offset `json:"slaveAckOffset"`
 	// TransferredByteInSecond is a slave's recent replication rate. With mode async it is the compressed traffic of its
-	// link. With mode sync JetStream has no per-log counter, so it is the stored size of the acknowledged entries.
+	// link. With mode sync it is the stored size of the acknowledged entries.
 	TransferredByteInSecond uint64 `json:"transferredByteInSecond"`
 	// Offline means that the master's broker cannot reach it.
 	Offline bool `json:"offline,omitempty"`

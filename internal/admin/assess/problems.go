@@ -29,6 +29,7 @@ func findProblems(s api.Status) []api.Problem {
 		all = append(all, regionProblems(&s, &s.Regions[i])...)
 	}
 	all = append(all, offlineNodes(&s)...)
+	all = append(all, laggingCopies(&s)...)
 	all = append(all, unsupportedNodes(&s)...)
 	all = append(all, s.Findings...)
 	for _, twin := range s.Twins {

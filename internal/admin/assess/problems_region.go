@@ -157,3 +157,24 @@ func nearestCopy(s *api.Status, origin geo.Region) *api.Explanation {
 	}
 	return best.HeldBack
 }
+
+// outOfSyncGracePeriod is how long a copy may be out of sync before it is reported. Catching up after a restart usually takes less.
+const outOfSyncGracePeriod = 30 * time.Second
+
+// laggingCopies reports each broker that responds, but has a copy that stays out of sync. That copy cannot replace another one.
+func laggingCopies(s *api.Status) (all []api.Problem) {
+	for i := range s.Logs {
+		l := &s.Logs[i]
+		for _, c := range l.Copies {
+			lasted := time.Duration(c.OutOfSyncSeconds * float64(time.Second))
+			reported := slices.ContainsFunc(all, func(p api.Problem) bool { return p.Region == l.Region && p.Node == c.Node })
+			if lasted < outOfSyncGracePeriod || reported {
+				continue
+			}
+			text := fmt.Sprintf("the copy of %s on %s, a node of %s, has been out of sync for %s: stop no other broker until it has caught up; "+
+				"if its diff in geomq status does not shrink, check its disk and its network", l.Stream, c.Node, l.Region, api.FormatAge(lasted))
+			all = append(all, api.Problem{Kind: api.ProblemRegion, Grave: true, Region: l.Region, Node: c.Node, Text: text})
+		}
+	}
+	return all
+}

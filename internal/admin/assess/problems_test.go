@@ -38,6 +38,13 @@ func trio(offline float64) func(*api.Log) {
 	}
 }
 
+// outOfSync gives a log three copies, one of which has been out of sync for that many seconds.
+func outOfSync(seconds float64) func(*api.Log) {
+	return func(l *api.Log) {
+		l.Copies = []api.Copy{{Node: "n1", Master: true, InSync: true}, {Node: "n2", InSync: true}, {Node: "n3", OutOfSyncSeconds: seconds}}
+	}
+}
+
 func witness(offline float64) func(*api.Status) {
 	return func(s *api.Status) { s.Witnesses = []api.Witness{{Name: "office", SilentSeconds: offline}} }
 }
@@ -115,6 +122,9 @@ func TestProblemMessages(t *testing.T) {
 			"us-east-2, a node of us-east, has not responded for 15 s: start it; without it the region has no copy to fail over to"},
 		"one of three brokers is dead": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, trio(15)), apitest.Held("us-east", 9, trio(15)), apitest.Held("eu-west", 9)), true,
 			"n3, a node of us-east, has not responded for 15 s: start it; if another one fails, the region's logs stop accepting writes"},
+		"a copy catches up": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, outOfSync(20)), apitest.Held("eu-west", 9)), false, ""},
+		"a copy stays out of sync": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, outOfSync(45)), apitest.Held("eu-west", 9)), true,
+			"the copy of ORDERS@us-east on n3, a node of us-east, has been out of sync for 45 s: stop no other broker until it has caught up; if its diff in geomq status does not shrink, check its disk and its network"},
 		"two of three brokers are dead": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, trio(15), func(l *api.Log) { l.Copies[0].Offline = true }), apitest.Held("eu-west", 9)), true,
 			"n3, a node of us-east, has not responded for 15 s: start it; too few nodes are left for the region's logs to accept writes"},
 		"one of three brokers is started again": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, trio(4)), apitest.Held("eu-west", 9)), false, ""},

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"time"
 
-	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/node/service/logs"
 	"geomq/mirror"
@@ -102,5 +101,5 @@ func (c *Copy) trimExpired(ctx context.Context, origin states.Decision) (next ti
 	if first == extent.First {
 		return next, nil
 	}
-	return next, held.TrimInSteps(ctx, first, func(geo.Offset) {})
+	return next, held.Trim(ctx, first)
 }

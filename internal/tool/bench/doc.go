@@ -92,7 +92,7 @@
 // # What limits scaling
 //
 // Beyond 400 logs, the heartbeats of running links compete for CPU time with links that are starting, and JetStream
-// compares each new stream with all others. In a cluster, each part of a log is also a Raft group.
+// compares each new stream with all others.
 //
 // Each replica costs its origin a link that reads, verifies and compresses independently. Links cannot share frames,
 // because a frame starts at its replica's position and is compressed against that link's history.

@@ -146,7 +146,6 @@ func (m *Member) onAction(a vote.Action) {
 		}
 	case vote.Fence:
 		m.blocked()
-		m.discardQueued()
 		m.roles.cancelMaster() // Run may be waiting for the disk, and other regions must stop reading from this node
 	}
 	select {
@@ -161,19 +160,6 @@ func (m *Member) blocked() {
 	m.term.end()
 	if err := m.Broker.Block(m.Configured.Topics()); err != nil {
 		m.Log.Error("could not block the topics of a master that has lost its lease; its logs are being fenced", "error", err)
-	}
-}
-
-// discardQueued drops the publishes that wait to be stored. While the disk is stalled they pile up. Storing them
-// later would acknowledge messages that the next master does not have.
-func (m *Member) discardQueued() {
-	for _, l := range m.all() {
-		if l.ID.Control() {
-			continue // producers cannot publish to it
-		}
-		if err := m.Broker.DiscardQueued(l.ID); err != nil {
-			m.Log.Error("could not discard the queued publishes of a master that has lost its lease", "log", l.ID.Stream(), "error", err)
-		}
 	}
 }
 

@@ -27,6 +27,7 @@ type ReconcilerDeps struct {
 type Reconciler struct {
 	ReconcilerDeps
 	rates transferRates
+	lags  lagTracker
 	cache stateCache
 }
 
@@ -64,6 +65,7 @@ func (r *Reconciler) reconcile(ctx context.Context) (settled bool, failed error)
 		return false, err // an election is in progress, or the broker is stopping
 	}
 	r.rates.sample(held, time.Now())
+	r.lags.sample(held, time.Now())
 	own := r.Broker.OwnCopies()
 	settled = true
 	for _, h := range held {

@@ -170,6 +170,9 @@ func (r *Reconciler) Describe(held cluster.Held) []api.Copy {
 			shown.InSync = false
 			shown.SilentSeconds = time.Since(held.Silent).Seconds()
 		}
+		if !shown.InSync && !shown.Offline {
+			shown.OutOfSyncSeconds = r.lags.duration(copyID{held.ID, c.Broker}, time.Now()).Seconds()
+		}
 		if !c.Leads {
 			shown.TransferredByteInSecond = r.rates.rate(held, c.Broker)
 		}

@@ -15,7 +15,7 @@ import (
 const ackOverdue = roundInterval * 3 / 2
 
 // ackWatchdog adds the acknowledgements of a log's consumers to their groups' positions while a round is overdue. A round
-// can wait seconds for JetStream, for example after a broker restart, while members keep processing messages. If the
+// can wait seconds for the broker, for example after a broker restart, while members keep processing messages. If the
 // region then failed, another region would deliver all of them again.
 type ackWatchdog struct {
 	positions *Positions

@@ -17,7 +17,7 @@ import (
 	"geomq/internal/node/messaging/groups/deadletters"
 )
 
-// JetStream has no way to cancel a delivery or to dead-letter a message, so members send these requests to geomq.
+// JetStream's protocol has no way to cancel a delivery or to dead-letter a message, so members send these requests to geomq.
 
 const (
 	// maxPendingRequests limits the member requests that wait to be handled.
@@ -29,7 +29,7 @@ const (
 )
 
 // subscribe receives the requests of the log's group members until ctx is cancelled. A member that gets no reply leaves
-// its message to JetStream.
+// its message to the consumer.
 func (w *logWorker) subscribe(ctx context.Context, capacity int, subjects ...string) <-chan *nats.Msg {
 	requests := make(chan *nats.Msg, capacity)
 	for _, subject := range subjects {
@@ -108,7 +108,7 @@ func (w *logWorker) deadLetterRequested(ctx context.Context, name string, reques
 		[2]string{deadletters.HeaderDeliveries, strconv.Itoa(req.Deliveries)}, [2]string{deadletters.HeaderReason, req.Why()})
 }
 
-// JetStream counts every delivery, including one to a member that was stopped before it finished. Each delivery that a
+// A consumer counts every delivery, including one to a member that was stopped before it finished. Each delivery that a
 // member reports as cancelled raises the consumer's limit by one. A new leader of the log does not know these
 // exemptions.
 

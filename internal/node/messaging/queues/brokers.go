@@ -106,13 +106,10 @@ func (q *Queue) updateReachability(reachable []string) {
 	})
 }
 
-// TakeOver adopts a pinned queue that another broker opened. It announces the new location, and marks the tail as safe.
-func (q *Queue) TakeOver(ctx context.Context) error {
+// TakeOver adopts a pinned queue that another broker opened. It marks the tail as safe.
+func (q *Queue) TakeOver() error {
 	if !q.Pinned {
 		return nil
-	}
-	if err := q.Stored().Show(ctx); err != nil {
-		return err
 	}
 	if safe, _ := q.DataDir.Marker.TailSafe(q.ID.Stream()); safe {
 		return nil

@@ -20,7 +20,7 @@ const (
 	// retryDelay is the delay after an error.
 	retryDelay = 500 * time.Millisecond
 	// skipMargin is the number of offsets skipped if the view's tail may be lost. It exceeds what is written between
-	// two JetStream syncs, which are 2 min apart.
+	// two syncs. Holes are recognized by this length, so it must not change.
 	skipMargin = 1_000_000
 	// checkpointInterval is the interval at which a Builder saves a checkpoint and trims the view.
 	checkpointInterval = 10 * time.Second

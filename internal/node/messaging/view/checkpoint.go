@@ -15,7 +15,7 @@ import (
 const (
 	// checkpointSpacing separates the retained checkpoints.
 	checkpointSpacing = time.Minute
-	// syncDelay is the time after which a write is certainly on disk. JetStream syncs every 2 min.
+	// syncDelay is the time after which a write is certainly on disk. The view may come from a release that synced every 2 min.
 	syncDelay = 5 * time.Minute
 )
 

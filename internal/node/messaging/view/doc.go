@@ -29,7 +29,7 @@
 // at the hole until it is then recorded as an accepted gap. The entries arrive out of
 // order, and twice at a consumer that had read them. Pruning and skipping leave no record, so their holes are recognized by their length
 // and by the vectors on their sides. A repair reads the view up to twice. Merging pauses meanwhile, and pruning waits until it has
-// succeeded. Each broker scrubs its copy to turn corrupt records into holes, and a follower fills its own from the leader.
+// succeeded. In a cluster, the brokers first repair their copies from each other.
 //
 // Before a log is read, it is compared with the last entry that was merged from it. If it has another history, it is not
 // merged and that is reported, until an operator rebuilds the view. The other logs continue.
@@ -37,7 +37,7 @@
 // # Costs and alternatives
 //
 // The vector takes 25 to 30 bytes per CommitLog in each entry, and lets a binary search find an entry that was deleted
-// from a log. The view is a second copy on disk, and has its own index of subjects in memory. After a power failure,
+// from a log. The view is a second copy on disk. After a power failure,
 // readers may receive the rewritten entries twice. These alternatives were rejected:
 //
 //   - JetStream's sources keep duplicates, and do not record the positions in the other logs.

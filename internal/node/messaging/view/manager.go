@@ -148,7 +148,7 @@ func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	}
 }
 
-// shrink lowers a view's replicas after brokers were removed. JetStream refuses durable consumers until then.
+// shrink lowers a view's replicas after brokers were removed.
 func (m *Manager) shrink(ctx context.Context, id geo.CommitLog) error {
 	if !m.Role.SharesStreams() {
 		return nil

@@ -231,12 +231,11 @@ func (svc *Service) trim(ctx context.Context, s lifecycle.Steps, log *logs.Log, 
 		}
 		text := fmt.Sprintf("entries before offset %d of %s are purged%s", first, log.ID, lifecycle.Because(reason))
 		log.Events.Record(log.PurgeRecord(gone.Last, text))
-		// The purge is announced, so it completes even if the caller disconnects. Each step has its own timeout.
+		// The purge is announced, so it completes even if the caller disconnects.
 		ctx = context.WithoutCancel(ctx)
-		err := held.TrimInSteps(ctx, first, func(reached geo.Offset) {
-			done(present.Intersect(geo.Range{First: gone.First, Last: reached - 1}).Len())
-		})
+		err := held.Trim(ctx, first)
 		if err == nil {
+			done(count)
 			svc.Node.Removed(ctx, log)
 		}
 		return err

@@ -7,7 +7,7 @@ import (
 
 // These errors stop a migration, and appear in the log's status.
 var (
-	errHoles    = errors.New("a power failure removed entries from the middle of the log, and JetStream cannot restore them: migrate the stream into a log of another name")
+	errHoles    = errors.New("entries in the middle of the log are damaged, and no other region has them: migrate the stream into a log of another name")
 	errLarge    = errors.New("a message is too large for this log: raise broker.max_payload in all regions, and restart their nodes")
 	errAhead    = errors.New("the log is ahead of its source stream, which must have lost its newest messages: migrate it into a log of another name")
 	errDiverged = errors.New("the log's last entry differs from the stream's message at that offset: migrate the stream into a log of another name")

@@ -282,9 +282,6 @@ func (mig *migration) open(ctx context.Context, c *copier, from *source) error {
 	mig.mu.Lock()
 	mig.moved = moved
 	mig.mu.Unlock()
-	if err := c.held.RecallIDs(ctx); err != nil { // producers now retry here
-		return err
-	}
 	if err := mig.log.DataDir.Settle(mig.log.ID, c.last); err != nil {
 		return err
 	}

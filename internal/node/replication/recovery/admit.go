@@ -29,9 +29,6 @@ func (origin *Origin) admitProducers(ctx context.Context, held logs.Stored) erro
 		origin.settled(held, "")
 		return nil
 	}
-	if err := held.RecallIDs(ctx); err != nil {
-		return err
-	}
 	origin.manager.Regions.AwaitAnswer(ctx)
 	why := origin.Gate.Why()
 	if why == "" {

@@ -24,20 +24,21 @@
 // mistake a healthy region for unreachable. The regions do not vote on the end of a log, because that would require a
 // majority although the origin is the only writer.
 //
-// Fetched entries have escaped headers, so JetStream finds no Nats-Msg-Id in them. Before a log opens, the IDs of the
-// last dedupe_window are therefore loaded into the server, which takes about a second per million entries.
-//
 // # Gaps inside a log
 //
-// A power failure can also remove entries from the middle of a log, so an unclean log is scanned for gaps.
+// Damage can also remove entries from the middle of a log, so an unclean log is scanned for gaps.
 //
 //   - If no region has the entries, they are counted as lost and recorded as deleted. Links and proofs
 //     understand that record.
-//   - If another region has them, they are restored in place. Where that is not possible, the entries that only this
-//     region has move to the ledger, the stream is removed, and the whole log is fetched again.
+//   - If another region has them, they are restored in place.
 //   - If an unreachable region may have them, the log opens with the gap, and is repaired when that region returns.
 //
-// Truncating the log at the gap would lose hours for a gap of seconds, and copying it aside would need twice the disk.
+// Truncating the log at the gap would lose hours for a gap of seconds.
+//
+// # Diverged origins
+//
+// An origin that was restored from a snapshot may end with other entries than its replicas. Those move to the ledger, the log is
+// removed, and all of it is fetched again.
 //
 // While a whole log is fetched, it is closed, has one copy fewer, and has lost its consumers. If the origin is killed
 // meanwhile, purged entries may reappear. If it is killed after the removal and no region answers at its next start,

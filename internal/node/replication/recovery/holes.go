@@ -153,11 +153,8 @@ func (rec *recovery) recordLost(ctx context.Context, lost geo.Ranges) error {
 	return nil
 }
 
-// repair restores the missing entries in place, or rebuilds the log if that is not possible.
+// repair restores the missing entries in place.
 func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.Event, error) {
-	if step.Diverged.First > 0 {
-		return rec.rebuild(ctx, step)
-	}
 	if err := rec.markUnclean(); err != nil {
 		return nil, err
 	}
@@ -178,7 +175,7 @@ func (rec *recovery) repair(ctx context.Context, step machine.Rebuild) (machine.
 	return rec.survey(ctx, fmt.Sprint(cmp.Or(failed, errors.New("the leader's copy is not on this broker"))))
 }
 
-// rebuild removes the stream, once the regions that have its entries have confirmed that again and the entries that
+// rebuild removes a diverged log, once the regions that have its entries have confirmed that again and the entries that
 // only this region has are in the ledger. If the removal is interrupted, the next start completes it.
 func (rec *recovery) rebuild(ctx context.Context, step machine.Rebuild) (machine.Event, error) {
 	rec.rebuilding = true
@@ -204,15 +201,11 @@ func (rec *recovery) rebuild(ctx context.Context, step machine.Rebuild) (machine
 		return machine.Tick{Elapsed: rec.waited}, nil
 	}
 	l := rec.origin
-	fault := fmt.Sprintf("is missing offsets %s in its middle", step.Missing.List())
-	if step.Diverged.First > 0 {
-		fault = fmt.Sprintf("has moved its diverged entries %s to the ledger", step.Diverged)
-		if _, _, err := l.Store.Records.CopyReadable(ctx, rec.held, step.Diverged, divergedReason, geo.Ranges{step.Diverged}); err != nil {
-			return nil, err
-		}
+	if _, _, err := l.Store.Records.CopyReadable(ctx, rec.held, step.Diverged, divergedReason, geo.Ranges{step.Diverged}); err != nil {
+		return nil, err
 	}
-	l.Event(control.LogRepaired, fmt.Sprintf("%s %s at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
-		l.ID, fault, l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
+	l.Event(control.LogRepaired, fmt.Sprintf("%s has moved its diverged entries %s to the ledger at its origin %s, and is being rebuilt from %s; %d entries that no other region has are kept in the ledger until they are restored",
+		l.ID, step.Diverged, l.ID.Origin, geo.Names(slices.Sorted(slices.Values(step.From))), kept))
 	if err := l.manager.Broker.RemoveOrigin(ctx, l.ID); err != nil {
 		return nil, err
 	}

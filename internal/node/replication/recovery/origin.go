@@ -209,11 +209,7 @@ func (origin *Origin) follow(ctx context.Context) bool {
 		return false
 	}
 	if !origin.ID.Control() {
-		err := held.RecallIDs(ctx) // this broker may be the next leader
-		if err == nil {
-			err = origin.queue.Admit()
-		}
-		if err != nil {
+		if err := origin.queue.Admit(); err != nil {
 			origin.fail(err)
 			return false
 		}

@@ -108,7 +108,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 func (rec *recovery) run(ctx context.Context) error {
 	defer rec.origin.needsOperator.Store(false)
 	if rec.machine.UncleanReason() != "" {
-		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
+		// The gate blocks new publishes; the fence also blocks those that have passed it.
 		rec.showStep("waits for its broker to store the messages in flight")
 		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
@@ -150,12 +150,16 @@ func (rec *recovery) run(ctx context.Context) error {
 		case machine.WriteOff:
 			event, err = rec.writeOff(ctx, step)
 		case machine.Rebuild:
-			event, err = rec.repair(ctx, step)
+			if step.Diverged.First > 0 {
+				event, err = rec.rebuild(ctx, step)
+			} else {
+				event, err = rec.repair(ctx, step)
+			}
 		case machine.PutBack:
 			event, err = rec.putBack(ctx, step)
 		case machine.Open:
 			rec.reportWarnings()
-			rec.showStep("waits for the deletion records of other regions, and loads the message IDs of its deduplication window")
+			rec.showStep("waits for the deletion records of other regions")
 			return rec.admit(ctx)
 		}
 		if err == nil {

@@ -8,7 +8,7 @@
 // # Storing a dead letter
 //
 // The node stores the dead letter before it acknowledges the original. If it crashes in between, the message is
-// redelivered, and its log and offset serve as the idempotency key. JetStream gives up on a message only while a pull
+// redelivered, and its log and offset serve as the idempotency key. A consumer gives up on a message only while a pull
 // request is waiting. If a group has no members, the node therefore sends a request that no message fits.
 //
 // The headers Dead-Letter-Group, Dead-Letter-From, Dead-Letter-Subject and Dead-Letter-Reason describe the original.

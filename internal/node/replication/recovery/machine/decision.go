@@ -75,9 +75,9 @@ type (
 		Offsets geo.Ranges
 		description
 	}
-	// Rebuild means to rebuild the log: save the entries at Keep in the ledger, delete the stream and its seals, and
-	// create an empty stream. Other regions can serve the offsets Missing, which are missing in the middle of the log.
-	// After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
+	// Rebuild means to fetch the offsets Missing, which are missing in the middle of the log, from other regions. If Diverged is
+	// set, that cannot be done in place: save the entries at Keep in the ledger, delete the stream and its seals, and create an empty
+	// one. After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
 	Rebuild struct {
 		Missing, Keep geo.Ranges
 		// Diverged are the offsets at which other regions have other entries, or zero. The origin's entries there stay

@@ -27,13 +27,9 @@ func (m *Machine) describeWriteOff(nowhere geo.Ranges) description {
 		m.facts.Log, m.why(), nowhere.Len(), list(nowhere)))
 }
 
-func (m *Machine) describeRebuild(keep geo.Ranges) description {
-	text := fmt.Sprintf("%s is closed: %s, and offsets %s are missing in the middle, but other regions have them. They are fetched from those regions.",
-		m.facts.Log, m.why(), list(m.holes.missing))
-	if n := keep.Len(); n > 0 {
-		text += fmt.Sprintf(" If the whole log must be fetched, up to %d entries that only this region has are saved in its ledger and then restored at their offsets.", n)
-	}
-	return description(text + " It opens automatically; those regions must stay up.")
+func (m *Machine) describeRebuild() description {
+	return description(fmt.Sprintf("%s is closed: %s, and offsets %s are missing in the middle, but other regions have them. They are fetched from those regions. It opens automatically; those regions must stay up.",
+		m.facts.Log, m.why(), list(m.holes.missing)))
 }
 
 func (m *Machine) describePutBack(r geo.Range) description {

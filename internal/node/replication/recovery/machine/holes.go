@@ -7,8 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// A power failure can leave a hole in the middle of a log, if a newer block file reached the disk and an older one did
-// not. If other regions have the entries, the caller restores them in place or rebuilds the stream.
+// Damage can leave a hole in the middle of a log. If other regions have the entries, the caller restores them in place.
 
 // scanState is the result of scanning the origin's stream and records.
 type scanState struct {
@@ -117,7 +116,7 @@ func (m *Machine) rebuild() Rebuild {
 	own := geo.Ranges(nil).Add(geo.Range{First: m.own.First, Last: m.own.Last})
 	keep := without(without(own, m.copies(func(h *holder) bool { return h.ready })), m.own.Epochs.Skipped())
 	from := slices.DeleteFunc(slices.Clone(m.holders), func(h *holder) bool { return !h.current || !h.scanned || !h.ready || !h.agrees() })
-	return Rebuild{Missing: m.holes.missing, Keep: keep, From: regions(from), description: m.describeRebuild(keep)}
+	return Rebuild{Missing: m.holes.missing, Keep: keep, From: regions(from), description: m.describeRebuild()}
 }
 
 // putBack returns a PutBack if the next entry is one that was saved. It may start an epoch that the new stream does not
