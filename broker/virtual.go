@@ -31,7 +31,7 @@ func newVirtual(b *Broker) *virtual.Server {
 
 func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 	cfg := consumers.ManagerConfig{
-		Name: b.cfg.Name, Region: b.cfg.Cluster, Brokers: b.cfg.Brokers, MaxPayload: int(b.cfg.MaxPayload),
+		Name: b.cfg.Name, Region: b.cfg.Cluster, Brokers: b.cfg.Brokers,
 		Stores: b.store, Reasons: holeReasons{b}, Clients: cursorClients{b}, Memory: b.memory, Log: b.cfg.Log,
 		Server: b.server, Cluster: b.reports, Store: b.store,
 	}

@@ -25,7 +25,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/consume/cursors"
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
@@ -295,12 +294,13 @@ func TestConsumersBecomeCursors(t *testing.T) {
 		must.NoError(t, earlier.Import(created, server.SnapshotConsumerState{ConsumerConfig: cfg, ConsumerState: &server.ConsumerState{Delivered: server.SequencePair{Consumer: 5, Stream: 5}}}))
 	}
 	b.create(jsapi.CursorsStream, "journal", cursorsPrefix+"*")
-	b.publish(cursorsPrefix+orders.Stream(), string(statelog.Snapshot(earlier.Encode(created))))
+	header := append([]byte{cursorVersion, beginsSnapshot | endsBatch}, make([]byte, cursorHeader-2)...)
+	b.publish(cursorsPrefix+orders.Stream(), string(append(header, earlier.Encode(created)...)))
 	b.stop()
 	must.NoError(t, os.WriteFile(filepath.Join(datadir.Stream(b.data, orders.Stream()), "obs", "torn", "o.dat"), []byte("\x16\x02\x05"), 0o600))
 
 	store := b.converted(Config{})
-	_, batches, err := statelog.Open(ctx, statelog.Config{Stream: store.StateLog(orders), Exclusive: true})
+	batches, err := store.Cursors(orders).Load(ctx)
 	must.NoError(t, err)
 	stored := must.Get(cursors.DecodeStored(must.Get(store.Info(ctx, orders))(t).Created, batches))(t)
 	for name, want := range map[string]string{"GROUP": "3 1x1 3x2 paused", "own": "3 1x1 3x2", "torn": "0", "new": "6", "cursor": "5"} {

@@ -8,7 +8,6 @@ import (
 	"io/fs"
 	"strings"
 
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -115,7 +114,7 @@ func (v *inventory) readCursors(ctx context.Context, files *filestore.Files) err
 		records[log] = append(records[log], bytes.Clone(m.Body))
 	}
 	for log, all := range records {
-		v.cursors = append(v.cursors, &logCursors{Log: log, Batches: statelog.Replay(all)})
+		v.cursors = append(v.cursors, &logCursors{Log: log, Batches: replayCursors(all)})
 	}
 	return nil
 }

@@ -60,7 +60,7 @@ func (h *host) Call(ctx context.Context, subject string, request any) ([]byte, e
 	return rpc.Call[[]byte](ctx, h.api.Conn, subject, request, jsapi.Timeout)
 }
 
-func (h *host) Parts() []geo.CommitLog                     { return h.store.Parts() }
-func (h *host) Elected(id geo.CommitLog) bool              { return h.store.Elected(id) }
-func (h *host) Replicated(id geo.CommitLog) bool           { return h.store.Replicated(id) }
-func (h *host) StateLog(id geo.CommitLog) cursors.StateLog { return h.store.StateLog(id) }
+func (h *host) Parts() []geo.CommitLog                   { return h.store.Parts() }
+func (h *host) Elected(id geo.CommitLog) bool            { return h.store.Elected(id) }
+func (h *host) Replicated(id geo.CommitLog) bool         { return h.store.Replicated(id) }
+func (h *host) Storage(id geo.CommitLog) cursors.Storage { return h.store.Cursors(id) }

@@ -189,12 +189,6 @@ func (c Client) Unpin(ctx context.Context, name, group string) error {
 	return err
 }
 
-// Import stores the state of a JetStream consumer in a cursor. That of a group is paused. A further call adds only acknowledgements.
-func (c Client) Import(ctx context.Context, info *server.ConsumerInfo, state group.Snapshot) error {
-	_, err := c.call(ctx, request{Verb: verbImport, Name: info.Name, Info: info, Snapshot: state})
-	return err
-}
-
 // Export returns the stored cursors in the form in which a backup has JetStream consumers, sorted by name.
 func (c Client) Export(ctx context.Context) ([]server.SnapshotConsumerState, error) {
 	result, err := c.call(ctx, request{Verb: verbExport})

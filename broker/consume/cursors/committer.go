@@ -3,11 +3,11 @@ package cursors
 import (
 	"bytes"
 	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"geomq/broker/consume/cursors/machine"
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/consume/demand"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -22,9 +22,10 @@ const (
 	maxHeldBytes = 4 << 20
 	// stallTimeout is the duration of a write after which no more messages are leased, because their requests may end first.
 	stallTimeout = 100 * time.Millisecond
-	// maxRecord limits a record of the state log, and headerReserve leaves space for its headers in a message.
-	maxRecord     = 256 << 10
-	headerReserve = 512
+	// A snapshot is due when the batches since the last one are as large, and have at least minChanges bytes. Each counts
+	// batchOverhead bytes more.
+	minChanges    = 256 << 10
+	batchOverhead = 64
 )
 
 // output is a message for a client, or a reply to a relay.
@@ -58,8 +59,10 @@ var batchPool = sync.Pool{New: func() any { return new(batch) }}
 // they are stored. Except for run, its methods require the part's lock.
 type committer struct {
 	part    *leader
-	log     *statelog.Log // used by run only
-	records StateLog
+	storage Storage
+	task    sys.Task
+	// untilSnapshot is the number of bytes that may be written before the next snapshot. Only run uses it.
+	untilSnapshot int
 	// identity begins each snapshot. It distinguishes the stream from an earlier one of the same name.
 	identity []byte
 	wake     sys.Signal
@@ -77,7 +80,7 @@ type committer struct {
 	finishing bool
 }
 
-// openCommitter takes over the state log of a part, and returns the cursors in it.
+// openCommitter takes over the stored cursors of a part, and returns them.
 func openCommitter(p *leader) (*committer, map[string]*machine.Cursor, error) {
 	ctx, cancel := context.WithTimeout(p.ctx, jsapi.Timeout)
 	defer cancel()
@@ -85,18 +88,14 @@ func openCommitter(p *leader) (*committer, map[string]*machine.Cursor, error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	c := &committer{part: p, records: p.cfg.Host.StateLog(p.id), wake: sys.NewSignal(), next: new(batch)}
+	c := &committer{part: p, storage: p.cfg.Host.Storage(p.id), wake: sys.NewSignal(), next: new(batch)}
+	c.task = p.task("store the cursors of consumers")
 	c.identity = identityOf(created)
 	if c.sender, err = p.cfg.Host.Sender(); err != nil {
 		return nil, nil, err
 	}
 	c.refresh()
-	task := p.task("store the cursors of consumers")
-	var batches [][]byte
-	c.log, batches, err = statelog.Open(ctx, statelog.Config{
-		Stream: c.records, MaxRecord: min(p.cfg.MaxPayload-headerReserve, maxRecord), Exclusive: !p.service.clustered(),
-		Report: func(err error) { task.Report(p.ctx, err) },
-	})
+	batches, err := c.storage.Load(ctx)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -244,12 +243,10 @@ func (c *committer) finish() {
 func (c *committer) run(ctx context.Context) error {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	var trimming sync.WaitGroup
-	defer trimming.Wait()
 	for {
 		var data []byte
 		var due, finished bool
-		isSnapshot := c.log.NeedsSnapshot()
+		isSnapshot := c.untilSnapshot <= 0
 		c.part.locked(func() {
 			c.release()
 			finished = c.finishing && !c.pending()
@@ -260,7 +257,6 @@ func (c *committer) run(ctx context.Context) error {
 		})
 		switch {
 		case finished:
-			c.writeSpare(ctx)
 			return nil
 		case !due:
 			select {
@@ -269,24 +265,32 @@ func (c *committer) run(ctx context.Context) error {
 			}
 			continue
 		}
-		if err := c.log.Write(ctx, data, isSnapshot); err != nil {
+		if err := c.write(ctx, data, isSnapshot); err != nil {
 			return err
-		}
-		if isSnapshot {
-			before := c.log.Obsolete()
-			trimming.Go(func() { _ = c.records.Trim(c.part.ctx, before) }) // otherwise the next snapshot trims them
 		}
 	}
 }
 
-// writeSpare stores the final state a second time, if the log asks for that.
-func (c *committer) writeSpare(ctx context.Context) {
-	if !c.log.NeedsSpare() {
-		return
+// write repeats a batch until it is committed, the part is fenced, or ctx is cancelled.
+func (c *committer) write(ctx context.Context, data []byte, isSnapshot bool) error {
+	c.untilSnapshot -= len(data) + batchOverhead
+	if isSnapshot {
+		c.untilSnapshot = max(len(data), minChanges)
 	}
-	var data []byte
-	c.part.locked(func() { data = c.snapshot() })
-	_ = c.log.Write(ctx, data, true) // the state is stored already
+	backoff := sys.Backoff{Min: 2 * time.Millisecond, Max: 200 * time.Millisecond}
+	for {
+		err := c.storage.Write(ctx, data, isSnapshot)
+		if errors.Is(err, jsapi.ErrFenced) {
+			return err
+		}
+		c.task.Report(c.part.ctx, err)
+		if err == nil {
+			return nil
+		}
+		if !sys.Sleep(ctx, backoff.Next()) {
+			return context.Cause(ctx)
+		}
+	}
 }
 
 // snapshot encodes all stored cursors.

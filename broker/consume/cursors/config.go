@@ -6,7 +6,6 @@ import (
 	"log/slog"
 	"time"
 
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/part"
 	"geomq/broker/server/backpressure"
 	"geomq/dedupe"
@@ -20,7 +19,6 @@ type Config struct {
 	// Name is the broker's name, Region that of its cluster, and Brokers the cluster's size.
 	Name, Region string
 	Brokers      int
-	MaxPayload   int
 
 	Stores  part.Stores
 	Reasons part.Reasons
@@ -43,8 +41,8 @@ type Host interface {
 	Replicated(id geo.CommitLog) bool
 	// Created returns the time that distinguishes a part from an earlier one of the same name.
 	Created(ctx context.Context, id geo.CommitLog) (time.Time, error)
-	// StateLog returns the storage for the cursors of a part.
-	StateLog(id geo.CommitLog) StateLog
+	// Storage returns the Storage for the cursors of a part.
+	Storage(id geo.CommitLog) Storage
 
 	// Sender returns the current Sender, which may change while the broker runs.
 	Sender() (Sender, error)
@@ -56,11 +54,13 @@ type Host interface {
 	Call(ctx context.Context, subject string, request any) ([]byte, error)
 }
 
-// StateLog stores the cursors of one part.
-type StateLog interface {
-	statelog.Stream
-	// Trim removes the records before a sequence.
-	Trim(ctx context.Context, before uint64) error
+// Storage stores the cursors of one part, as a snapshot and the later batches of changes.
+type Storage interface {
+	// Load returns the last snapshot and the later batches. It must be called first.
+	Load(ctx context.Context) (batches [][]byte, err error)
+	// Write returns once a batch is committed. The first one must be a snapshot. The error is jsapi.ErrFenced once the part has
+	// had another leader since Load. After any other, the batch may or may not be stored, and the next call must repeat it.
+	Write(ctx context.Context, batch []byte, isSnapshot bool) error
 }
 
 // Sender delivers messages to clients and to other brokers.

@@ -29,7 +29,7 @@ type consumer struct {
 	cursor    *machine.Cursor
 	// client is the configuration of a consumer that a client has created, and nil for a group.
 	client *server.ConsumerConfig
-	// stored is set if the cursor is in the state log. placeholder is set until a group's cursor has been created.
+	// stored is set if the cursor is in the Storage. placeholder is set until a group's cursor has been created.
 	stored, placeholder bool
 	// written is set once this leader has written the whole cursor, to which later changes refer.
 	written bool

@@ -184,24 +184,6 @@ func (s *source) beforeDamage(offset geo.Offset) geo.Offset {
 	return offset
 }
 
-// importCursor adds the cursor of a JetStream consumer. If an earlier call has done so, it adds the acknowledgements since then.
-//
-// As in JetStream after a restart, the deliver policy last_per_subject skips no further messages.
-func (p *leader) importCursor(info *server.ConsumerInfo, state group.Snapshot) (c *consumer, err error) {
-	if c = p.consumers[info.Name]; c != nil && c.cursor.Settings().Created.Equal(info.Created) {
-		addAcks(c.cursor, state)
-		return c, nil
-	}
-	cursor, err := cursorOf(info.Created, info.Config, state)
-	if err != nil {
-		return nil, err
-	}
-	c = p.install(info.Name, cursor)
-	c.stored = true
-	c.truncate()
-	return c, nil
-}
-
 // takeOver adds the cursors that the previous leader had in memory, unless their names are in use again.
 func (p *leader) takeOver(encoded []byte) error {
 	cursors := map[string]*machine.Cursor{}

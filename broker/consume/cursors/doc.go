@@ -10,7 +10,7 @@
 //   - A consumer matches the messages of one cursor (package machine) to its waiting requests (package demand).
 //   - For groups, the confirmation gate holds back the messages that other regions have yet to confirm, and a copy filter skips those
 //     that the group has processed in another part.
-//   - The committer writes the changes in batches (package statelog).
+//   - The committer writes the changes in batches to the part's [Storage].
 //
 // # Holes
 //
@@ -24,7 +24,7 @@
 //
 // # Failure
 //
-// On a replicated part, a stored cursor with acknowledgements sends a delivery or a confirmation only once that is in the state log.
+// On a replicated part, a stored cursor with acknowledgements sends a delivery or a confirmation only once that is committed.
 // Other cursors do not wait, so after a crash they may repeat their last deliveries. A cursor that exists only in memory ends with its broker.
 //
 // A leader that is deposed or fenced passes its cursors in memory and its uncommitted acknowledgements to the next one, and makes the

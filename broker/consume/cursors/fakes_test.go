@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/part"
+	"geomq/broker/server/jsapi"
 	"geomq/broker/server/rpc"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -22,7 +22,7 @@ import (
 
 var testPart = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// world has what the brokers of a test share: one part, its state log, and the subscriptions. All copies of the part are identical.
+// world has what the brokers of a test share: one part, its stored cursors, and the subscriptions. All copies of the part are identical.
 type world struct {
 	brokers int
 	print   func(source, format string, args ...any)
@@ -36,9 +36,9 @@ type world struct {
 	suspected                  geo.Ranges
 	loads                      int
 
-	records  []statelog.Record
-	sequence uint64 // of the last record
-	writes   string // "stall", "fail", or anything else for success
+	batches    [][]byte
+	loadedTerm int    // counts the leaders that have loaded them
+	writes     string // "stall", "fail", or anything else for success
 
 	subscriptions []*subscription
 	leader        string
@@ -118,7 +118,7 @@ func (fakeHost) Created(context.Context, geo.CommitLog) (time.Time, error) {
 	return time.Unix(1, 0), nil
 }
 func (h fakeHost) Replicated(geo.CommitLog) bool   { return h.brokers > 1 }
-func (h fakeHost) StateLog(geo.CommitLog) StateLog { return fakeStateLog(h) }
+func (h fakeHost) Storage(geo.CommitLog) Storage   { return &fakeStorage{fakeBroker: h.fakeBroker} }
 func (h fakeHost) Sender() (Sender, error)         { return h, nil }
 func (h fakeHost) Subscribers(subject string) int  { return len(h.matching(subject)) }
 func (h fakeHost) HasInterest(subject string) bool { return h.Subscribers(subject) > 0 }
@@ -199,9 +199,19 @@ func (b *fakeBroker) Suspect(_ geo.CommitLog, offset geo.Offset) {
 	}
 }
 
-type fakeStateLog struct{ *fakeBroker }
+type fakeStorage struct {
+	*fakeBroker
+	term int // in which it was loaded
+}
 
-func (l fakeStateLog) Append(ctx context.Context, after uint64, data []byte) (uint64, error) {
+func (l *fakeStorage) Load(context.Context) ([][]byte, error) {
+	defer l.lock()()
+	l.loadedTerm++
+	l.term = l.loadedTerm
+	return slices.Clone(l.batches), nil
+}
+
+func (l *fakeStorage) Write(ctx context.Context, batch []byte, isSnapshot bool) error {
 	defer l.lock()()
 	for l.writes == "stall" && ctx.Err() == nil {
 		changed := l.changed
@@ -214,36 +224,15 @@ func (l fakeStateLog) Append(ctx context.Context, after uint64, data []byte) (ui
 	}
 	switch {
 	case ctx.Err() != nil:
-		return 0, ctx.Err()
+		return ctx.Err()
 	case l.crashed() || l.writes == "fail":
-		return 0, errors.New("the record was not stored")
-	case after != l.sequence:
-		return 0, statelog.ErrConflict
+		return errors.New("the batch was not stored")
+	case l.term != l.loadedTerm:
+		return jsapi.ErrFenced
+	case isSnapshot:
+		l.batches = nil
 	}
-	l.sequence++
-	l.records = append(l.records, statelog.Record{Sequence: l.sequence, Data: data})
-	return l.sequence, nil
-}
-
-func (l fakeStateLog) Last(context.Context) (last statelog.Record, _ error) {
-	defer l.lock()()
-	if n := len(l.records); n > 0 {
-		last = l.records[n-1]
-	}
-	return last, nil
-}
-
-func (l fakeStateLog) Next(_ context.Context, after uint64) (next statelog.Record, _ error) {
-	defer l.lock()()
-	if at := slices.IndexFunc(l.records, func(r statelog.Record) bool { return r.Sequence > after }); at >= 0 {
-		next = l.records[at]
-	}
-	return next, nil
-}
-
-func (l fakeStateLog) Trim(_ context.Context, before uint64) error {
-	defer l.lock()()
-	l.records = slices.DeleteFunc(l.records, func(r statelog.Record) bool { return r.Sequence < before })
+	l.batches = append(l.batches, slices.Clone(batch))
 	return nil
 }
 

@@ -34,7 +34,6 @@ const (
 // The operations on any consumer.
 const (
 	verbInfo   verb = "info"
-	verbImport verb = "import"
 	verbRemove verb = "remove"
 	verbPause  verb = "pause"
 	verbReturn verb = "return"
@@ -84,18 +83,16 @@ func (v verb) check(c *consumer) error {
 }
 
 type request struct {
-	Verb       verb                 `json:"verb"`
-	Name       string               `json:"name,omitempty"`
-	Config     *ConsumerConfig      `json:"config,omitempty"`
-	Definition *Definition          `json:"definition,omitempty"`
-	Marks      Marks                `json:"marks,omitzero"`
-	Through    geo.Offset           `json:"through,omitempty"`
-	Target     *Target              `json:"target,omitempty"`
-	Acks       []group.Ack          `json:"acks,omitempty"`
-	Group      string               `json:"group,omitempty"` // a priority group
-	Info       *server.ConsumerInfo `json:"info,omitempty"`
-	Snapshot   group.Snapshot       `json:"snapshot,omitzero"`
-	Cursors    []byte               `json:"cursors,omitempty"`
+	Verb       verb            `json:"verb"`
+	Name       string          `json:"name,omitempty"`
+	Config     *ConsumerConfig `json:"config,omitempty"`
+	Definition *Definition     `json:"definition,omitempty"`
+	Marks      Marks           `json:"marks,omitzero"`
+	Through    geo.Offset      `json:"through,omitempty"`
+	Target     *Target         `json:"target,omitempty"`
+	Acks       []group.Ack     `json:"acks,omitempty"`
+	Group      string          `json:"group,omitempty"` // a priority group
+	Cursors    []byte          `json:"cursors,omitempty"`
 
 	pipeline *Pipeline // may be nil
 	repeated bool      // Definition has changed nothing
@@ -232,8 +229,6 @@ func (p *leader) execute(req *request, result *response) (err error) {
 		}
 		c, err = p.define(c, req.Definition, now)
 		req.repeated = err == nil && c.client == previous
-	case req.Verb == verbImport:
-		c, err = p.importCursor(req.Info, req.Snapshot)
 	case c == nil && req.Verb == verbCreate:
 		c, err = p.createGroup(req.Config, now)
 	case c == nil:
@@ -325,7 +320,6 @@ func (c *consumer) change(req *request, result *response, now time.Time) (err er
 		result.Info = c.info(now)
 		result.Latest = settings.Latest
 		commit = !req.repeated || c.unsettled() // applications repeat their definitions at every start, also on a full disk
-	case verbImport:
 	case verbConvert:
 		err = c.convert(*req.Config, req.Marks)
 	case verbPause, verbResume:

@@ -84,7 +84,7 @@ func (r *runner) reset(brokers int) {
 func (r *runner) boot(name string) {
 	b := &fakeBroker{world: r.world, name: name, closed: make(chan struct{}), appended: make(chan struct{})}
 	b.service = NewService(r.t.Context(), Config{
-		Name: name, Region: "us-east", Brokers: r.world.brokers, MaxPayload: 1 << 20,
+		Name: name, Region: "us-east", Brokers: r.world.brokers,
 		Stores: b, Reasons: b, Host: fakeHost{b}, Clients: b, Groups: b, Log: slog.New(slog.NewTextHandler(r, nil)),
 	})
 	r.brokers[name] = b

@@ -121,7 +121,7 @@ func addAcks(cursor *machine.Cursor, state group.Snapshot) {
 
 // geomq has paused JetStream consumers until these times: to import them, and because their team had lost its right to read.
 var (
-	ImportPause  = time.Date(2201, time.January, 1, 0, 0, 0, 0, time.UTC)
+	importPause  = time.Date(2201, time.January, 1, 0, 0, 0, 0, time.UTC)
 	revokedPause = time.Date(2200, time.January, 1, 0, 0, 0, 0, time.UTC)
 )
 
@@ -130,7 +130,7 @@ func ImportedConfig(cfg server.ConsumerConfig) server.ConsumerConfig {
 	if OfGroup(&cfg) {
 		return WithConfig(WithMarks(server.ConsumerConfig{MaxWaiting: cfg.MaxWaiting}, MarksOf(&cfg)), ConfigOf(&cfg))
 	}
-	if until := cfg.PauseUntil; until != nil && (until.Equal(ImportPause) || until.Equal(revokedPause)) {
+	if until := cfg.PauseUntil; until != nil && (until.Equal(importPause) || until.Equal(revokedPause)) {
 		cfg.PauseUntil = nil
 	}
 	cfg.Metadata = maps.Clone(cfg.Metadata)

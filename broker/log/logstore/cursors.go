@@ -1,129 +1,131 @@
 package logstore
 
 import (
-	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
-	"slices"
-	"sync"
+	"fmt"
+	"math/rand/v2"
 
-	"geomq/broker/consume/cursors/statelog"
+	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
 )
 
-// StateLog implements cursors.StateLog on the stored cursors of a part. Each of their pieces has records:
+// A part's cursors are a snapshot and the later batches of changes. Each is stored as one piece, unless it is too large for a request:
 //
-//	sequence:8  size:4  data
+//	index:8  flags:1  data
 //
-// Only the part's leader writes them, and only in the term in which it has read them. A record replaces those with its sequence and
-// later ones, because their writer never learnt that they were stored.
-type StateLog struct {
-	store *Store
-	id    geo.CommitLog
+// A write that has timed out is repeated with the same indexes, so a reader accepts only the piece that follows the previous one. Each
+// writer begins with a snapshot, at a random index. A late piece of its predecessor is therefore ignored too.
+const (
+	pieceHeader = 9
+	maxPiece    = 64 << 20
 
-	mu         sync.Mutex // held during a request, so that a snapshot has all records before it
+	beginsSnapshot = 1 << 0
+	endsBatch      = 1 << 1
+)
+
+// errCursorsFenced ends the writes of a Cursors.
+var errCursorsFenced = fmt.Errorf("%w: another broker has taken over the cursors, or their log was removed", jsapi.ErrFenced)
+
+// Cursors implements cursors.Storage. Only the part's leader writes them, and only in the term in which it has loaded them. A Cursors
+// belongs to one goroutine.
+type Cursors struct {
+	store    *Store
+	id       geo.CommitLog
+	maxPiece int
+
+	// Load sets these fields.
 	leadership engine.Leadership
 	number     uint64
-	records    []statelog.Record
+	next       uint64 // the index of the next piece
 }
 
-const recordHeader = 12
+// Cursors returns the storage for the cursors of a log.
+func (s *Store) Cursors(id geo.CommitLog) *Cursors {
+	return &Cursors{store: s, id: id, maxPiece: maxPiece}
+}
 
-// StateLog returns the storage for the cursors of a log.
-func (s *Store) StateLog(id geo.CommitLog) *StateLog { return &StateLog{store: s, id: id} }
-
-func encodeRecords(records ...statelog.Record) (data []byte) {
-	for _, r := range records {
-		data = binary.BigEndian.AppendUint64(data, r.Sequence)
-		data = binary.BigEndian.AppendUint32(data, uint32(len(r.Data)))
-		data = append(data, r.Data...)
+// Load implements cursors.Storage.
+func (c *Cursors) Load(ctx context.Context) (batches [][]byte, _ error) {
+	state, err := c.store.read(ctx, engine.Query{Part: c.id, Cursors: true})
+	if err != nil {
+		return nil, err
 	}
-	return data
+	if state.Leader != c.store.cfg.Name {
+		return nil, errCursorsFenced
+	}
+	c.leadership = state.Leadership
+	c.number = state.Number
+	c.next = rand.Uint64()
+	return assemble(state.Cursors), nil
 }
 
-// search returns the index of the first record with a sequence, or with a later one.
-func (l *StateLog) search(sequence uint64) int {
-	i, _ := slices.BinarySearchFunc(l.records, sequence, func(r statelog.Record, s uint64) int { return cmp.Compare(r.Sequence, s) })
-	return i
-}
-
-func (l *StateLog) add(r statelog.Record) { l.records = append(l.records[:l.search(r.Sequence)], r) }
-
-// Last implements statelog.Stream. The first call reads the log.
-func (l *StateLog) Last(ctx context.Context) (statelog.Record, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.leadership.Leader == "" {
-		if err := l.load(ctx); err != nil {
-			return statelog.Record{}, err
+// Write implements cursors.Storage.
+func (c *Cursors) Write(ctx context.Context, batch []byte, isSnapshot bool) error {
+	pieces := split(batch, isSnapshot, c.next, c.maxPiece)
+	for _, piece := range pieces {
+		// A snapshot of several pieces must not replace the previous one, which is needed if it stays incomplete.
+		r := engine.Request{Part: c.id, IfLeader: c.leadership, IfNumber: c.number, Cursors: piece, IsSnapshot: isSnapshot && len(pieces) == 1}
+		err := c.store.do(ctx, r)
+		if isConflict(err) {
+			return errCursorsFenced
+		}
+		if err != nil {
+			return err
 		}
 	}
-	if len(l.records) == 0 {
-		return statelog.Record{}, nil
-	}
-	return l.records[len(l.records)-1], nil
-}
-
-func (l *StateLog) load(ctx context.Context) error {
-	state, err := l.store.read(ctx, engine.Query{Part: l.id, Cursors: true})
-	if err != nil {
-		return err
-	}
-	if state.Leader != l.store.cfg.Name {
-		return statelog.ErrFenced
-	}
-	l.leadership = state.Leadership
-	l.number = state.Number
-	for data := bytes.Join(state.Cursors, nil); len(data) >= recordHeader; {
-		end := min(recordHeader+int(binary.BigEndian.Uint32(data[8:])), len(data))
-		l.add(statelog.Record{Sequence: binary.BigEndian.Uint64(data), Data: data[recordHeader:end]})
-		data = data[end:]
-	}
+	c.next += uint64(len(pieces))
 	return nil
 }
 
-// Next implements statelog.Stream.
-func (l *StateLog) Next(_ context.Context, after uint64) (statelog.Record, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if i := l.search(after + 1); i < len(l.records) {
-		return l.records[i], nil
+// split returns the pieces of a batch, of which the first has the given index.
+func split(batch []byte, isSnapshot bool, index uint64, limit int) (pieces [][]byte) {
+	var flags byte
+	if isSnapshot {
+		flags = beginsSnapshot
 	}
-	return statelog.Record{}, nil
+	for flags&endsBatch == 0 {
+		size := min(len(batch), limit)
+		if size == len(batch) {
+			flags |= endsBatch
+		}
+		piece := binary.BigEndian.AppendUint64(make([]byte, 0, pieceHeader+size), index+uint64(len(pieces)))
+		piece = append(piece, flags)
+		pieces = append(pieces, append(piece, batch[:size]...))
+		batch = batch[size:]
+		flags &^= beginsSnapshot
+	}
+	return pieces
 }
 
-// Append implements statelog.Stream. It returns statelog.ErrFenced once the part has another leader, or has been replaced.
-func (l *StateLog) Append(ctx context.Context, after uint64, data []byte) (uint64, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	r := statelog.Record{Sequence: after + 1, Data: bytes.Clone(data)}
-	if err := l.write(ctx, engine.Request{Cursors: encodeRecords(r)}); err != nil {
-		return 0, err
+// assemble returns the last complete snapshot in pieces, and the complete batches after it.
+func assemble(pieces [][]byte) (batches [][]byte) {
+	var next uint64
+	var partial []byte
+	var inSnapshot bool
+	for _, piece := range pieces {
+		if len(piece) < pieceHeader {
+			continue
+		}
+		index, flags := binary.BigEndian.Uint64(piece), piece[8]
+		if flags&beginsSnapshot != 0 {
+			partial = nil
+			inSnapshot = true
+		} else if index != next {
+			continue
+		}
+		next = index + 1
+		partial = append(partial, piece[pieceHeader:]...)
+		if flags&endsBatch == 0 {
+			continue
+		}
+		if inSnapshot {
+			batches = nil
+		}
+		batches = append(batches, partial)
+		partial = nil
+		inSnapshot = false
 	}
-	l.add(r)
-	return r.Sequence, nil
-}
-
-// Trim implements cursors.StateLog.
-func (l *StateLog) Trim(ctx context.Context, before uint64) error {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.records = slices.Delete(l.records, 0, l.search(before))
-	return l.write(ctx, engine.Request{Cursors: encodeRecords(l.records...), IsSnapshot: true})
-}
-
-func (l *StateLog) write(ctx context.Context, r engine.Request) error {
-	if l.leadership.Leader == "" {
-		return statelog.ErrFenced
-	}
-	r.Part = l.id
-	r.IfLeader = l.leadership
-	r.IfNumber = l.number
-	err := l.store.do(ctx, r)
-	if isConflict(err) {
-		return statelog.ErrFenced
-	}
-	return err
+	return batches
 }

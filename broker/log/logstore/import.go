@@ -13,7 +13,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/zeebo/xxh3"
 
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
@@ -332,7 +331,7 @@ func (w *importer) finish(ctx context.Context) error {
 	// All entries have been verified, so a torn write of an earlier import is no reason for a new epoch.
 	r := engine.Request{Epoch: 1, Unclean: w.image.Unclean, IsSnapshot: true}
 	if w.image.Cursors != nil {
-		r.Cursors = encodeRecords(statelog.Record{Sequence: 1, Data: statelog.Snapshot(w.image.Cursors)})
+		r.Cursors = split(w.image.Cursors, true, 0, len(w.image.Cursors))[0]
 	}
 	if err := w.write(ctx, r); err != nil {
 		return err

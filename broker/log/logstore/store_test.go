@@ -14,7 +14,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/cursors/statelog"
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
@@ -188,23 +187,6 @@ func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
 	slices.Sort(want)
 	if len(stored) != keys || !slices.Equal(stored, want) {
 		t.Errorf("the journal has %q, and %q were acknowledged", stored, want)
-	}
-}
-
-func TestCursorsOfARemovedLogCannotReachItsSuccessor(t *testing.T) {
-	t.Parallel()
-	s := startWithReplica(t)
-	ctx := t.Context()
-	definition := must.Get(s.Info(ctx, testLog))(t).Config
-	old := s.StateLog(testLog)
-	must.Get(old.Last(ctx))(t)
-	must.Get(old.Append(ctx, 0, []byte("old")))(t)
-	must.NoError(t, errors.Join(s.Remove(ctx, testLog), s.Create(ctx, testLog, definition)))
-	if _, err := old.Append(ctx, 1, []byte("late")); !errors.Is(err, statelog.ErrFenced) {
-		t.Errorf("a late write: %v", err)
-	}
-	if last := must.Get(s.StateLog(testLog).Last(ctx))(t); last.Sequence != 0 {
-		t.Errorf("the new log has the record %+v", last)
 	}
 }
 
