@@ -18,18 +18,3 @@ func Classify(absent Ranges, floor Offset, reasons Reasons) (missing Ranges) {
 	trimmed := Ranges(nil).Add(Range{First: 1, Last: max(floor, 1) - 1})
 	return Minus(absent, Union(trimmed, reasons.Explained()))
 }
-
-// FloorAfterLoss returns the floor of a copy that lost its oldest entries, and now stores none before first.
-//
-// Retention removes entries in order. If it has removed one after the lost range, it would have removed the lost ones too. If only
-// deletions have advanced the first offset, the lost entries must still be restored.
-func FloorAfterLoss(lost Range, first Offset, reasons Reasons) Offset {
-	if lost.Len() == 0 || first <= lost.First {
-		return first
-	}
-	removedSince := Ranges(nil).Add(Range{First: lost.Last + 1, Last: first - 1})
-	if len(Classify(removedSince, 1, reasons)) > 0 {
-		return first
-	}
-	return lost.First
-}

@@ -10,11 +10,10 @@ import (
 
 // simulatedCopy is a copy of a log whose every offset is tracked individually.
 type simulatedCopy struct {
-	end     Offset
-	stored  map[Offset]bool
-	lost    map[Offset]bool // the oracle: damaged, and neither restored, deleted nor passed by retention
-	reasons Reasons
-	front   Range // the note of a lost front
+	floor, end Offset
+	stored     map[Offset]bool
+	lost       map[Offset]bool // the oracle: damaged, and neither restored, deleted nor passed by retention
+	reasons    Reasons
 }
 
 func (c *simulatedCopy) first() Offset {
@@ -24,19 +23,10 @@ func (c *simulatedCopy) first() Offset {
 	return slices.Min(slices.Collect(maps.Keys(c.stored)))
 }
 
-// remove removes an entry. If that moves the first offset past a lost one, a broker notes the front.
-func (c *simulatedCopy) remove(o Offset) {
-	before := FloorAfterLoss(c.front, c.first(), c.reasons)
-	delete(c.stored, o)
-	if len(c.lost) > 0 && slices.Min(slices.Collect(maps.Keys(c.lost))) < c.first() {
-		c.front = Range{First: before, Last: c.first() - 1}
-	}
-}
-
 // Under any mix of writes, retention, deletions, new epochs and damage, Classify returns exactly the damaged offsets.
 func TestClassifyFindsExactlyTheLostOffsets(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := &simulatedCopy{stored: map[Offset]bool{}, lost: map[Offset]bool{}, front: Range{First: 1}, reasons: Reasons{Epochs: FirstEpochs()}}
+		c := &simulatedCopy{stored: map[Offset]bool{}, lost: map[Offset]bool{}, reasons: Reasons{Epochs: FirstEpochs()}}
 		anyOf := func(t *rapid.T, set map[Offset]bool) Offset {
 			if len(set) == 0 {
 				t.Skip("there is no such offset")
@@ -58,33 +48,29 @@ func TestClassifyFindsExactlyTheLostOffsets(t *testing.T) {
 			"retention": func(t *rapid.T) {
 				anyOf(t, c.stored)
 				delete(c.stored, c.first())
-				maps.DeleteFunc(c.lost, func(o Offset, _ bool) bool { return o < c.first() })
+				c.floor = c.first()
+				maps.DeleteFunc(c.lost, func(o Offset, _ bool) bool { return o < c.floor })
 			},
 			"delete": func(t *rapid.T) {
 				o := anyOf(t, c.stored)
 				c.reasons.Deleted = c.reasons.Deleted.Add(Range{First: o, Last: o})
-				c.remove(o)
+				delete(c.stored, o)
 			},
 			"damage": func(t *rapid.T) {
 				o := anyOf(t, c.stored)
 				c.lost[o] = true
-				c.remove(o)
+				delete(c.stored, o)
 			},
 			"restore": func(t *rapid.T) {
 				o := anyOf(t, c.lost)
 				delete(c.lost, o)
 				c.stored[o] = true
-				c.front.Last = min(c.front.Last, o-1) // as a broker does
 			},
 			"": func(t *rapid.T) {
 				absent := RangesOf(slices.Sorted(maps.Keys(c.stored))).Without(Range{First: 1, Last: c.end})
-				floor := FloorAfterLoss(c.front, c.first(), c.reasons)
-				got, want := Classify(absent, floor, c.reasons), RangesOf(slices.Sorted(maps.Keys(c.lost)))
+				got, want := Classify(absent, c.floor, c.reasons), RangesOf(slices.Sorted(maps.Keys(c.lost)))
 				if !slices.Equal(got, want) {
-					t.Fatalf("with the floor %d, offsets %v are missing, want %v", floor, got, want)
-				}
-				if len(got.Intersect(c.front)) == 0 {
-					c.front = Range{First: 1}
+					t.Fatalf("with the floor %d, offsets %v are missing, want %v", c.floor, got, want)
 				}
 			},
 		})

@@ -210,11 +210,6 @@ func (n *Node) Replica(ctx context.Context, id geo.CommitLog) (mirror.Replica, e
 	return n.shared.Store.Open(ctx, id)
 }
 
-// TailSafe reports whether a replica is recorded as having no holes, and otherwise why it may have one.
-func (n *Node) TailSafe(id geo.CommitLog) (bool, string) {
-	return n.shared.DataDir.Marker.TailSafe(id.Stream())
-}
-
 // HalfPause interrupts the pausing of a group's consumer, so that its members are blocked but the broker was not
 // notified.
 func (n *Node) HalfPause(id geo.CommitLog, group string) error {

@@ -93,20 +93,8 @@ func newFilled(t *testing.T, options ...func(*configs.Config)) *deployment {
 	w.publish(w.client("us-east"), 900)
 	for _, region := range []geo.Region{"eu-west", "ap-south"} {
 		w.holds(region, "ORDERS@us-east", 900)
-		w.awaitChecked(region)
 	}
 	return w
-}
-
-// awaitChecked waits until a region's replica is recorded as checked.
-func (w *deployment) awaitChecked(region geo.Region) {
-	w.t.Helper()
-	testkit.Await(w.t, startTimeout, func(context.Context) error {
-		if safe, why := w.nodes[region].TailSafe(orders); !safe {
-			return fmt.Errorf("the replica in %s is in doubt: %s", region, why)
-		}
-		return nil
-	})
 }
 
 // A power cut between a deletion and its record leaves an unexplained hole. The source's deletion record explains it,
@@ -123,7 +111,6 @@ func TestDeletionExplainsHole(t *testing.T) {
 	wantOutcome(t, 2)(w.delete(one(300), one(301)))
 	w.up("eu-west")
 	w.awaitDeletions("eu-west", 2)
-	w.awaitChecked("eu-west")
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(900, 7, 300, 301))
 	if w.repaired("eu-west") {
 		t.Error("the replica was rebuilt for a deletion")

@@ -156,7 +156,7 @@ func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
 	if err == nil {
 		err = losses.MarkClientStreams(dir.Marker)
 	}
-	if err != nil || !dir.Marker.Previous().Killed() || !n.shared.Configured.SomeFlushed() {
+	if err != nil || !dir.Marker.Previous().Killed() || n.cfg.Own.Flush != configs.FlushSync {
 		return dir, err
 	}
 	return dir, checkpoint.ResyncTails(n.cfg.Data)

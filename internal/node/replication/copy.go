@@ -37,7 +37,6 @@ type Copy struct {
 func (c *Copy) Follow(ctx context.Context) {
 	var background sync.WaitGroup
 	defer background.Wait()
-	background.Go(func() { c.settle(ctx) })
 	if c.IsOwn() && !c.ID.Control() {
 		background.Go(func() { c.skipTrimmed(ctx) })
 	}
@@ -48,16 +47,6 @@ func (c *Copy) Follow(ctx context.Context) {
 func (c *Copy) skipTrimmed(ctx context.Context) {
 	for sys.Sleep(ctx, trimInterval) {
 		c.Task("advance its copy to the master's first offset").Report(ctx, c.manager.Master.SkipTrimmed(ctx, c.Log))
-	}
-}
-
-// settle records that a replica needs no check after an unclean shutdown, because the storage engine knows what it has lost.
-func (c *Copy) settle(ctx context.Context) {
-	if safe, _ := c.DataDir.Marker.TailSafe(c.ID.Stream()); safe || c.ID.Compacted() || c.IsOwn() {
-		return
-	}
-	if err := c.DataDir.SettleReplica(ctx, c.ID); err != nil {
-		c.Logger.Warn("could not record that the replica is complete", "error", err)
 	}
 }
 

@@ -91,20 +91,15 @@
 //
 // # What limits scaling
 //
-// Beyond 400 logs, the heartbeats of running links compete for CPU time with links that are starting, and JetStream
-// compares each new stream with all others.
+// Beyond 400 logs, the heartbeats of running links compete for CPU time with links that are starting.
 //
 // Each replica costs its origin a link that reads, verifies and compresses independently. Links cannot share frames,
 // because a frame starts at its replica's position and is compressed against that link's history.
 //
 // # Costs that are kept in a cluster
 //
-// Most of the CPU time of catching up is nats-server's, for Raft and three stores. Of geomq's own costs, these have
-// cheaper alternatives that were rejected:
+// These costs have cheaper alternatives that were rejected:
 //
-//   - Summaries of segments and checkpoints bound the time of a purge, and of a start after a crash.
-//   - Replicas could do without Raft if each broker applied the same frames. But JetStream replicates a consumer only
-//     with its stream, so clients' consumers on such a replica would not survive the loss of a broker.
 //   - Brokers report to each other every 150 ms, so a failed broker is detected within a second. With fewer reports, a
 //     follower would rely on each for longer than the reserved offsets in internal/node/service/checkpoint allow.
 //   - A node talks to its server over TCP. A pipe has no buffer, so a server that waits for its disk could block the

@@ -20,8 +20,7 @@ import (
 
 const (
 	// minHeadroom is the minimum distance from the last offset to the ceiling, and horizon is how long the headroom
-	// lasts at the peak rate. After a lost tail, every offset of the headroom becomes a hole, and holes take time to
-	// write (a few hundred thousand per second), so it only covers a few missed calls of Seen.
+	// lasts at the peak rate. After a lost tail, every offset of the headroom is skipped.
 	minHeadroom = 50_000
 	horizon     = 3 * time.Second
 	// maxOffset is higher than any log reaches.

@@ -126,7 +126,7 @@ func OpenDataDir(dir string, region geo.Region, shared bool, flushed func(stream
 	return t, marker.MarkRunning()
 }
 
-// ResyncTails ensures that the last messages of a killed process are on the disk.
+// ResyncTails ensures that the last messages that a killed process has written to clients' streams are on the disk.
 func ResyncTails(dir string) error { return resync(dir, datadir.ResyncTails) }
 
 // resync calls rewrite while no other process uses the directory.

@@ -20,14 +20,14 @@
 //
 // # Checkpoints
 //
-// A Checkpoint guarantees that nothing beyond its Ceiling has been acknowledged, provided that Seen is called often
-// enough for the log not to outrun it.
+// A Checkpoint guarantees that nothing more than Margin beyond its Ceiling has been acknowledged. The broker enforces that for a log with
+// one copy. For a replicated log, Seen must be called often enough.
 //
 // WatchTails watches the last offsets of a node's open logs, and reserves offsets ahead of them in each log's
 // checkpoint. After a power cut, the checkpoint bounds the offsets that may have been used.
 //
-// Whenever power fails, a log has acknowledged nothing more than Margin beyond the ceiling of its checkpoint, provided
-// that a checkpoint reaches the disk within 0.1 s. watch.go has the calculation. An idle log is not queried if another
+// That suffices if a checkpoint reaches the disk within 0.1 s, and an idle log does not jump to more than 300,000 entries per
+// second. watch.go has the calculation. An idle log is not queried if another
 // component, such as its sealer or a link's source, has seen its extent in the last two seconds. Neither is a log whose
 // last offset another broker of the cluster reports.
 //

@@ -16,14 +16,17 @@ import (
 // headroom, it is how much a log may grow before the growth is detected.
 const Margin = 50_000
 
-// Open logs are polled often enough that none outruns its checkpoint. Right after a poll, the ceiling is at least
+// A log with one copy assigns no offset beyond its checkpoint (Checkpoints.Limit), so a late poll only delays its producers. A replicated
+// log cannot wait for the checkpoints of all its brokers, and relies on the polls.
+//
+// Open logs are polled often enough that none reaches that limit. Right after a poll, the ceiling is at least
 // 25,000 offsets above a log's end (half of the minimum headroom), and an epoch after a lost tail starts Margin
 // (50,000) above the ceiling. So a log that was idle and never exceeded 8,000 entries/s may acknowledge 75,000 entries
 // before the next checkpoint is on disk. A faster log has 1.5 s at its peak rate instead, plus the same margin.
 //
 // Polling each log costs as much when idle as when busy. The account's total message count is a single number that
-// bounds the growth of every log, so no log is polled while it has grown by at most maxUnpolled. The worst case is an
-// idle log that suddenly receives 300,000 entries/s, the limit of group commit. It may have grown by maxUnpolled (3,000)
+// bounds the growth of every log, so no log is polled while it has grown by at most maxUnpolled. Take an
+// idle log that suddenly receives 300,000 entries/s. It may have grown by maxUnpolled (3,000)
 // since the last poll, and by as much before each of the two earlier polls, because an idle poll uses an observation up
 // to 2 s old. It grows by 30,000 in the pollInterval that reveals the growth. That leaves 36,000 entries, or 120 ms,
 // for reading the count, polling, and writing the checkpoint. In a cluster, where producers also connect to other
