@@ -24,7 +24,7 @@ type Config struct {
 	Name string
 	// Cluster is the region name. It is also the name of the cluster and the JetStream domain.
 	Cluster string
-	// Data is the directory for the JetStream store, the server configuration and the lock file. It is created if
+	// Data is the directory for the logs, JetStream's streams, the server configuration and the lock file. It is created if
 	// missing.
 	Data string
 	// Listen is host:port for clients. Port 0 selects a free port.
@@ -47,7 +47,7 @@ type Config struct {
 	// MaxPayload is the largest message, headers and body together, in bytes;
 	// default DefaultMaxPayload.
 	MaxPayload int64
-	// MaxStore bounds the JetStream store, in bytes; 0 is no limit.
+	// MaxStore limits the bytes in JetStream's streams; 0 is no limit. The caller applies it to their sum with the logs; see Broker.Stored.
 	MaxStore int64
 	// Memory, if not nil, bounds the buffers for publishes and deliveries.
 	Memory *membudget.Budget
@@ -55,7 +55,7 @@ type Config struct {
 	// Lazy, if not nil, returns true.
 	SyncAlways bool
 	Lazy       func(geo.CommitLog) bool
-	// Compressed, if not nil, reports whether a log's full block files are compressed.
+	// Compressed, if not nil, reports whether a log's chunks are compressed, as they are by default. A change applies when the log is opened.
 	Compressed func(geo.CommitLog) bool
 	// SyncStreams makes JetStream sync its streams, consumers and Raft logs before it acknowledges. It does not affect logs.
 	SyncStreams bool
@@ -66,15 +66,11 @@ type Config struct {
 	// as long as the log's stream exists, and may be called before Open returns.
 	Confirmer func(geo.CommitLog) publish.Confirmer
 	// Reserved, if not nil, reports whether a producer's message may have the offset next in a log of a standalone server.
-	// If not, the message waits until raised is closed, and Reserved is called again. If raised is nil, it is dropped.
-	// Looking up such a log fails while the broker cannot enforce this.
-	Reserved func(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{})
-	// Ceiling, if not nil, takes the place of Reserved for the logs with one copy in the storage engine. The function that it returns
+	// If not, the message waits for a while, and Reserved is called again. It must not block.
+	Reserved func(id geo.CommitLog, next geo.Offset) bool
+	// Ceiling, if not nil, takes the place of Reserved for the logs with one copy. The function that it returns
 	// reports the last offset that a producer's message may have. That is called for each message, and must not block.
 	Ceiling func(geo.CommitLog) func() geo.Offset
-	// Boot identifies the page cache of Data: it must change when the machine reboots or the file system is mounted again.
-	// If it is set, large logs get checkpoints for RecoverIndexes.
-	Boot string
 	// MaxAge, if not nil, returns the age at which the entries of a log with one copy expire, or 0 for never. The limit that is stored
 	// with the log may be outdated after a start.
 	MaxAge func(id geo.CommitLog, stored time.Duration) time.Duration
@@ -83,25 +79,12 @@ type Config struct {
 	TailLost func(geo.CommitLog) error
 	// Conversion configures the conversion of a directory that an earlier release has written.
 	Conversion upgrade.Conversion
-	// RepairsInPlace indicates that the caller restores damaged entries through Broker.Blocks. A start then
-	// removes the corrupt entries of the newest file even if the server would not truncate it.
-	RepairsInPlace bool
-	// HasStandbys indicates that the region elects a master, so that other standalone brokers have copies of its logs.
-	HasStandbys bool
 	// Shut lists the topics that are blocked from the start until gate.Gate.Admit. See Broker.Block.
 	Shut []geo.Topic
 	// HeldReads lists the streams that clients cannot read until gate.Gate.ReleaseReads.
 	HeldReads []string
 	// Copied means that Data may be an older copy of itself, as after a restore. Set it at each start until Open has succeeded.
 	Copied bool
-	// Strange means that Data may be missing single-copy streams that the cluster has assigned to this server, because
-	// the directory is new, copied or incompletely written. Open then checks with the cluster before clients of other
-	// servers can write here, which costs an extra server restart.
-	Strange bool
-	// Noted is set if this server may have lost acknowledged entries of replicated logs, as after a power failure. Open
-	// then blocks the replicated logs that have no leader without this server; see CommitLog.Doubt. Noted returns a
-	// log's checkpoint: the last offset seen, and an upper bound on acknowledged offsets.
-	Noted func(geo.CommitLog) (seen, ceiling geo.Offset)
 	// LinkConnected, if not nil, receives each connection that has logged in as LinkUser, with the server's ID for it. It may
 	// set and read socket options, and must not block.
 	LinkConnected func(id uint64, conn *net.TCPConn)

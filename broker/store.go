@@ -19,7 +19,7 @@ func storeConfig(b *Broker) logstore.Config {
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
-		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
 	if b.roster != nil {
 		cfg.Roster = b.roster
@@ -95,13 +95,10 @@ func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
 // reservation implements publish.Reservation with Config.Reserved.
 type reservation struct {
 	id       geo.CommitLog
-	reserved func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{})
+	reserved func(id geo.CommitLog, next geo.Offset) bool
 }
 
-func (r reservation) Covers(last geo.Offset) bool {
-	reserved, _ := r.reserved(r.id, last)
-	return reserved
-}
+func (r reservation) Covers(last geo.Offset) bool { return r.reserved(r.id, last) }
 
 // ceiling implements publish.Reservation with a result of Config.Ceiling.
 type ceiling func() geo.Offset

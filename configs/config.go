@@ -299,8 +299,8 @@ type Log struct {
 	View bool
 	// Broadcast delivers the new entries of all origins to core NATS subscribers. Logs derived from this one do not inherit it.
 	Broadcast bool
-	// Compress compresses the log's full block files in this region.
-	Compress bool
+	// Uncompressed stores the log's new chunks raw in this region. The file says compress: false.
+	Uncompressed bool
 	// HoldOrphans leaves the log's orphaned messages in the ledger until an operator republishes or discards them. It also applies
 	// to its dead letters and delayed messages.
 	HoldOrphans bool

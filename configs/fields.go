@@ -178,7 +178,7 @@ func (l *Log) fields() section {
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},
 		{"view", flagOf(&l.View), "", "Whether each region also has NAME@all: the messages of all origins, deduplicated by key."},
 		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},
-		{"compress", optionalFlagOf(&l.Compress), "false", "Whether this region compresses the log's files on disk. Files that are already full stay as they are."},
+		{"compress", negatedFlagOf(&l.Uncompressed), "true", "Whether this region compresses the log on disk. A change applies to new data."},
 		{"hold_orphans", optionalFlagOf(&l.HoldOrphans), "false", "Whether orphaned messages wait in the ledger for an operator, instead of being republished automatically."},
 		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may also read the log from slaves, which lag slightly."},
 		{"confirm", l.Confirm.fields(), "", ""},

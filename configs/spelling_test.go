@@ -49,7 +49,7 @@ logs:
   aliases: «[sales]|sales»
   mode: «single|${TEST_MODE}»
   view: «true|${TEST_VIEW}»
-  compress: «true|'TRUE'»
+  compress: «false|'FALSE'»
   flush: «sync|SYNC»
   queues: «4|"4"»
   retention: {max_entries: «1000000|1_000_000»}

@@ -132,6 +132,24 @@ func (f optionalFlag) encode() *yaml.Node {
 	return f.flag.encode()
 }
 
+// negatedFlag is a flag that is true by default, and is written only when false. Its field has the opposite value.
+type negatedFlag struct{ off *bool }
+
+func negatedFlagOf(off *bool) value { return negatedFlag{off} }
+
+func (f negatedFlag) decode(d *decoder, path string, n *yaml.Node) {
+	on := !*f.off
+	flag{&on}.decode(d, path, n)
+	*f.off = !on
+}
+
+func (f negatedFlag) encode() *yaml.Node {
+	if !*f.off {
+		return nil
+	}
+	return flag{new(false)}.encode()
+}
+
 // optionalInteger is an integer that is not written if it is zero.
 type optionalInteger struct{ integer[int] }
 

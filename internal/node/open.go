@@ -107,7 +107,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	}
 	cfg.Permit = func() error { return n.shared.Role.Permit() }
 	if n.cfg.Broker.Elects() {
-		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
+		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) bool {
 			return c.master.Reserved(id, next)
 		}
 	} else { // a slave opens no log, and would never release them
@@ -117,16 +117,15 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Protected, cfg.IsGroup = n.metadata.groupNames(), n.metadata.isGroup
 	cfg.Catalog = n.catalog
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.shared.Configured.Flushes(id) }
-	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
+	cfg.Compressed = n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
 	cfg.MaxAge = n.maxAge
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.Conversion = n.conversion()
-	cfg.HasStandbys = n.cfg.Broker.Elects()
 	cfg.PublishLatency = n.latency.Observer
 	cfg.Confirmer = c.confirmer
 	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {
-		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
+		cfg.Copied = n.shared.DataDir.Marker.Copied()
 	}
 	if n.shared.Broker, err = openBroker(ctx, cfg); err != nil {
 		return nil, errors.Join(err, n.recordSyncFailure(err))

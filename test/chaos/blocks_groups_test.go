@@ -23,7 +23,7 @@ func TestGroupWaitsForCorruptEntry(t *testing.T) {
 func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed bool) {
 	const entries = 200
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
-		c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
+		c.Logs[0].Uncompressed, c.Scrub.Rate = !compressed, 0
 	}})
 	node := r.Nodes(region)[0]
 	h, site := holeHistory(), r.site(t, node)

@@ -25,7 +25,7 @@ func TestSlowDamagedBlocksAreRepairedInPlace(t *testing.T) {
 			t.Parallel()
 			const entries = 500
 			r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
-				c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
+				c.Logs[0].Uncompressed, c.Scrub.Rate = !compressed, 0
 			}})
 			h := holeHistory()
 			fillWith(t, r, h, 1, entries, largeBody)

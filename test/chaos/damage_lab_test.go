@@ -95,7 +95,7 @@ func (l *damageLab) configure(c *configs.Config) {
 	fastFailback(c)
 	enableSlaveReads(c)
 	c.Gossip.Key = damageKey
-	c.Logs[0].Compress = l.plan.uses("compress")
+	c.Logs[0].Uncompressed = !l.plan.uses("compress")
 	if l.plan.uses("retention") {
 		c.Logs[0].Retention.MaxEntries = damageRetention
 	}

@@ -318,7 +318,7 @@ func BenchmarkCompression(b *testing.B) {
 	events := testkit.Events(b, distinctEvents)
 	measure := func(compressed bool) (rate, disk float64) {
 		l := &largeLog{B: b, size: 400_000, events: events, timeout: time.Minute}
-		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Compress = compressed }})
+		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Uncompressed = !compressed }})
 		began := time.Now()
 		l.publish(l.size, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
 		rate = float64(l.size) / time.Since(began).Seconds()

@@ -23,7 +23,7 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
 			return
 		}
-		if s.answerGet(m, endpoint, caller) {
+		if s.answerGet(m, endpoint, caller) || s.answerAccountInfo(m, endpoint, caller) {
 			return
 		}
 		r := consumers.ParseRequest(endpoint, m.Header, m.Data)

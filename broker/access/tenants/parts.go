@@ -42,3 +42,17 @@ func (s *ClientStreams) answerGet(m *nats.Msg, endpoint string, caller server.Cl
 	s.api.Respond(m, response)
 	return true
 }
+
+// answerAccountInfo responds to a request if it is a client's for the usage of the logs' account, and reports whether it did.
+func (s *ClientStreams) answerAccountInfo(m *nats.Msg, endpoint string, caller server.ClientInfo) bool {
+	if endpoint != jsapi.AccountInfoEndpoint || !isPlainClient(caller) {
+		return false
+	}
+	response, err := s.Request(m.Header, endpoint, m.Data)
+	if err != nil {
+		s.refuse(m, Unavailable)
+		return true
+	}
+	s.api.Respond(m, s.parts.AddToAccountInfo(response))
+	return true
+}

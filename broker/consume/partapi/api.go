@@ -130,9 +130,7 @@ func (a *API) complete(id geo.CommitLog, info *server.StreamInfo, state server.S
 	info.Config.AllowDirect = HasDirectGets(id)
 	metadata := map[string]string{}
 	maps.Copy(metadata, info.Config.Metadata)
-	if a.Reader.api.Parts != nil {
-		delete(metadata, logdef.EscapedKey) // an origin returns all entries as their producers have sent them
-	}
+	delete(metadata, logdef.EscapedKey) // an origin returns all entries as their producers have sent them
 	maps.Copy(metadata, a.Annotations.Metadata(id))
 	info.Config.Metadata = metadata
 }

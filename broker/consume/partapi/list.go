@@ -25,7 +25,7 @@ type listPage struct {
 func (a *API) AddToList(endpoint string, body, response []byte) []byte {
 	var request server.JSApiStreamNamesRequest
 	var page listPage
-	if a.Reader.api.Parts == nil || jsapi.Decode(body, &request) != nil || json.Unmarshal(response, &page) != nil || page.Error != nil {
+	if jsapi.Decode(body, &request) != nil || json.Unmarshal(response, &page) != nil || page.Error != nil {
 		return response
 	}
 	items, missing, err := a.listItems(endpoint, request.Subject)
@@ -77,4 +77,27 @@ func (a *API) listItems(endpoint, subject string) (items []json.RawMessage, miss
 		missing = append(missing, id.Stream())
 	}
 	return items, missing, err
+}
+
+// AddToAccountInfo adds the parts and their cursors to JetStream's response to INFO. As for a stream, each copy counts with the size of
+// its messages before compression. The bytes of a part whose leader does not answer in time are missing, because libraries send this
+// request before they create a bucket.
+func (a *API) AddToAccountInfo(response []byte) []byte {
+	var account server.JSApiAccountInfoResponse
+	if json.Unmarshal(response, &account) != nil || account.JetStreamAccountStats == nil {
+		return response
+	}
+	parts := a.Reader.api.Parts
+	for _, id := range parts.Names() {
+		account.Streams++
+		account.Consumers += a.Annotations.Consumers(id)
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), listTimeout)
+	defer cancel()
+	infos, _, _ := parts.Infos(ctx) // there are none while the storage restarts
+	for _, info := range infos {
+		account.Store += info.State.Bytes * uint64(max(info.Config.Replicas, 1))
+	}
+	response, _ = json.Marshal(account) // it was parsed from JSON
+	return response
 }

@@ -21,6 +21,8 @@ const (
 	RawPrefix = "geomq.raw."
 	// NextEndpoint precedes the stream and consumer names in a pull request.
 	NextEndpoint = "CONSUMER.MSG.NEXT."
+	// AccountInfoEndpoint reports an account's usage and limits.
+	AccountInfoEndpoint = "INFO"
 	// GetEndpoint precedes the stream name in a request for one message.
 	GetEndpoint = "STREAM.MSG.GET."
 	// DirectGetEndpoint precedes the stream name in a direct get.
@@ -51,7 +53,7 @@ var Intercepted = []string{
 // about other streams to JetStream.
 var ConsumerEndpoints = []string{
 	"CONSUMER.CREATE.>", "CONSUMER.DURABLE.CREATE.>", "CONSUMER.INFO.>", "CONSUMER.DELETE.>", "CONSUMER.LIST.>", "CONSUMER.NAMES.>",
-	"CONSUMER.UNPIN.>", GetEndpoint + ">",
+	"CONSUMER.UNPIN.>", GetEndpoint + ">", AccountInfoEndpoint,
 }
 
 func isConsumerEndpoint(endpoint string) bool {

@@ -78,7 +78,6 @@ func cluster(t *testing.T, key string) (all []*configs.Config) {
 	all = regionConfigs(t, lab.Topology{Brokers: 3})
 	for _, cfg := range all {
 		cfg.Gossip.Key = configs.GossipKey(key)
-		cfg.Logs[0].Compress = true
 	}
 	return all
 }

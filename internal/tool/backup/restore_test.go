@@ -28,7 +28,6 @@ func TestRestoreCompressesLog(t *testing.T) {
 	parallel.Deploy(t, 1)
 	const messages, size = 200, 128 << 10 // several block files
 	cfg := singleRegion(t)
-	cfg.Logs[0].Compress = true
 	live := start(t, cfg)
 	for range messages {
 		must.Get(live.js.Publish(t.Context(), "orders.0", bytes.Repeat([]byte("a"), size)))(t)

@@ -243,7 +243,7 @@ func (c Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 				MaxPayload: int64(configs.LargestPayload), // the limit may have been lowered since a message was stored
 				MaxStore:   int64(cfg.Broker.MaxStore), Secret: secret, Users: listed, Log: c.Log,
 				Compressed: func(id geo.CommitLog) bool {
-					return slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == id.Log && l.Compress })
+					return !slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == id.Log && l.Uncompressed })
 				},
 			})
 		})

@@ -227,19 +227,19 @@ func (t *term) Reserve(ctx context.Context, id geo.CommitLog, epochs geo.Epochs,
 
 // Reserved implements broker.Config.Reserved. A message that needs an offset beyond the reservation waits for raise to
 // extend it. Once the term has ended, no reservation can follow.
-func (t *term) Reserved(id geo.CommitLog, next geo.Offset) (reserved bool, raised <-chan struct{}) {
+func (t *term) Reserved(id geo.CommitLog, next geo.Offset) bool {
 	stream := id.Stream()
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	granted, limited := t.granted[stream]
 	if !limited || next <= granted.Offset {
-		return true, nil // a log admits producers only after Reserve, so one without a reservation does not need any
+		return true // a log admits producers only after Reserve, so one without a reservation does not need any
 	}
 	if !t.serves {
-		return false, nil
+		return false
 	}
 	t.exhausted[stream] = next
-	return false, t.changed
+	return false
 }
 
 // want requests a larger reservation for a log. It fails only for a new log, if the voters have no room for it.

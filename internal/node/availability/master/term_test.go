@@ -19,12 +19,11 @@ func TestProducersStopAtTheReservation(t *testing.T) {
 	}
 
 	grant(100)
-	if reserved, _ := master.Reserved(orders, 100); !reserved {
+	if !master.Reserved(orders, 100) {
 		t.Error("the last reserved offset is refused")
 	}
-	reserved, raised := master.Reserved(orders, 101)
-	if reserved || raised == nil {
-		t.Fatalf("I4: a message beyond the reservation does not wait: %t, %v", reserved, raised)
+	if master.Reserved(orders, 101) {
+		t.Fatal("I4: a message beyond the reservation does not wait")
 	}
 	wanted := master.takeExhausted()
 	if len(wanted) != 1 || wanted[0].Log != orders.Stream() || wanted[0].Offset <= 101 {
@@ -32,15 +31,13 @@ func TestProducersStopAtTheReservation(t *testing.T) {
 	}
 
 	grant(200)
-	select {
-	case <-raised:
-	default:
-		t.Error("a larger reservation does not wake the message")
+	if !master.Reserved(orders, 101) {
+		t.Error("a larger reservation does not admit the message")
 	}
 
 	master.end()
-	if reserved, raised := master.Reserved(orders, 201); reserved || raised != nil {
-		t.Errorf("I4: after the term, a message beyond the reservation is not dropped: %t, %v", reserved, raised)
+	if master.Reserved(orders, 201) || len(master.takeExhausted()) > 0 {
+		t.Error("I4: after the term, a message beyond the reservation is admitted, or requests a larger one")
 	}
 }
 

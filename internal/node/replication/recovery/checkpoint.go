@@ -4,24 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/node/service/logs"
 )
-
-// ConfigureUncleanBroker tells a clustered broker what its data directory may be missing.
-func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *checkpoint.DataDir) {
-	cfg.Copied = dataDir.Marker.Copied()
-	cfg.Strange = slices.ContainsFunc(all, func(l configs.Log) bool { return l.Mode != configs.ModeSync })
-	if !cfg.SyncAlways {
-		cfg.Noted = func(id geo.CommitLog) (seen, ceiling geo.Offset) {
-			checkpoint, _ := dataDir.Checkpoints.Checkpoint(id.Stream())
-			return checkpoint.Seen, checkpoint.Ceiling
-		}
-	}
-}
 
 // OutdatedStreams returns the region's own logs that may have messages which were deleted after this directory's state. Clients must not
 // read them until they have opened.

@@ -237,16 +237,6 @@ func (m *Marker) path() string { return filepath.Join(m.dir, "running") }
 // Previous returns how the last run in the directory ended.
 func (m *Marker) Previous() Previous { return m.previous }
 
-// CacheID identifies the page cache of the directory, or is "" if that is unknown. Unsynced data lasts as long as this ID.
-func (m *Marker) CacheID() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.now.Boot == "" || m.now.Mount == "" {
-		return ""
-	}
-	return m.now.Boot + "/" + m.now.Mount
-}
-
 // TailSafe reports whether a log's tail is certain to hold everything acknowledged. If not, it also returns a
 // human-readable reason.
 func (m *Marker) TailSafe(stream string) (bool, string) {

@@ -58,15 +58,10 @@ func (c Configured) History(name geo.LogName) int {
 	return log.History
 }
 
-// Compressed reports whether a log's files are compressed. That includes its merged view.
+// Compressed reports whether a log's chunks are compressed. That includes its merged view.
 func (c Configured) Compressed(id geo.CommitLog) bool {
-	logs := c.Logs()
-	for i := range logs { // avoids copying: called every second for every log
-		if logs[i].Compress && logs[i].Name == id.Log {
-			return true
-		}
-	}
-	return false
+	log, _ := c.Named(id.Log)
+	return !log.Uncompressed
 }
 
 // Copies returns how many brokers of this region store a log.

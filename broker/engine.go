@@ -1,4 +1,0 @@
-package broker
-
-// UsesEngine reports that logs are stored by package logstore.
-const UsesEngine = true
