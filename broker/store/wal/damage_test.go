@@ -229,6 +229,43 @@ func TestUnreadableOrNewerFileIsNoLoss(t *testing.T) {
 	wantError(ErrVersion)
 }
 
+// badPages fails every read of a file beyond an offset.
+type badPages struct {
+	vfs.FS
+	vfs.File
+	from int64
+}
+
+func (b badPages) Open(name string) (_ vfs.File, err error) {
+	b.File, err = b.FS.Open(name)
+	return b, err
+}
+
+func (b badPages) ReadAt(p []byte, offset int64) (int, error) {
+	if offset+int64(len(p)) > b.from {
+		return 0, syscall.EIO
+	}
+	return b.File.ReadAt(p, offset)
+}
+
+func TestUnreadablePagesAreALossOnlyAfterTheSyncedMark(t *testing.T) {
+	for _, synced := range []bool{false, true} {
+		f := newFixture(t, 1)
+		f.store(hardState{}, entries(1, 2, 1))
+		large := entries(3, 3, 1)
+		large[0].Data = make([]byte, 10_000)
+		must.NoError(t, f.Save(nil, large))
+		if synced {
+			must.NoError(t, f.Sync())
+		}
+		_, _, err := Open(options(badPages{FS: f.disk, from: 4096}), Position{})
+		loss, lost := errors.AsType[*LossError](err)
+		if err == nil || lost == synced || lost && len(loss.Salvaged) != 2 {
+			t.Errorf("synced %t: %v", synced, err)
+		}
+	}
+}
+
 func TestFormatIsStable(t *testing.T) {
 	e := encoder{codec: newCodec(7, salt{0x81, 2, 3, 4, 5, 6, 7, 8}, 3), offset: 100, synced: 83}
 	e.add(kindEntry, []byte("data"), 5, 2, 1, 4)

@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"syscall"
 
 	"go.etcd.io/raft/v3/raftpb"
 
@@ -158,6 +159,9 @@ func (r *recovery) readMark() error {
 func (r *recovery) readFile(number uint64) (logFile, error) {
 	name := r.options.logPath(number)
 	data, err := vfs.ReadFile(r.options.FS, name)
+	if err != nil && number == r.mark.number {
+		data, err = r.readAroundBadTail(name, err)
+	}
 	if err != nil {
 		return logFile{}, err
 	}
@@ -175,6 +179,40 @@ func (r *recovery) readFile(number uint64) (logFile, error) {
 		f.start = new(decodeFileStart(first))
 	}
 	return f, nil
+}
+
+// readAroundBadTail reads a file of which only pages after the synced mark are unreadable, and otherwise returns cause. After a failed
+// writeback, ext4 can fail every read of the pages that it has lost, so another attempt would never succeed. That is a loss, and
+// not a torn write, because the mark may be outdated.
+func (r *recovery) readAroundBadTail(name string, cause error) ([]byte, error) {
+	const pageSize = 4096
+	file, err := r.options.FS.Open(name)
+	if err != nil {
+		return nil, cause
+	}
+	defer file.Close()
+	size, err := file.Size()
+	if err != nil {
+		return nil, cause
+	}
+	data := make([]byte, size)
+	bad := int64(-1)
+	for offset := int64(0); offset < size; offset += pageSize {
+		page := data[offset:min(offset+pageSize, size)]
+		_, err := file.ReadAt(page, offset)
+		switch {
+		case err == nil:
+		case offset < r.mark.size || !errors.Is(err, syscall.EIO):
+			return nil, cause
+		case bad < 0:
+			bad = offset
+		}
+	}
+	if bad < 0 {
+		return nil, cause
+	}
+	r.lose(name, bad, "the disk cannot read the end of the file, which may have been synced")
+	return data, nil
 }
 
 func (r *recovery) replayFiles() {
