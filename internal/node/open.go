@@ -72,6 +72,9 @@ func (n *Node) prepareDataDir() (err error) {
 	if err = topology.Check(n.config()); err != nil {
 		return err
 	}
+	if err = logstore.MakeRoom(n.cfg.Data); err != nil {
+		return err
+	}
 	if n.shared.DataDir, err = n.openDataDir(); err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"syscall"
 
 	"geomq/broker/store/engine"
+	"geomq/broker/store/vfs"
 	"geomq/internal/sys"
 	"geomq/internal/sys/membudget"
 )
@@ -37,6 +38,9 @@ func withinDisk(dir string, cfg engine.Config) (engine.Config, error) {
 	cfg.MinFree = min(size/64, 256<<20)
 	return cfg, nil
 }
+
+// MakeRoom releases the reserved space in a data directory if its disk is full. Call it before the first write of a start.
+func MakeRoom(data string) error { return engine.ReleaseBallastIfFull(vfs.OS(Dir(data))) }
 
 // Queued returns the size of the publishes that wait for their commit at this broker.
 func (s *Store) Queued() int64 {

@@ -53,6 +53,15 @@ func (b *ballast) Free() (int64, error) {
 	return free - (b.wanted.Load() - b.size.Load()), err
 }
 
+// ReleaseBallastIfFull removes the ballast of an engine that is not running, if its disk is nearly full. Its owner can then write the
+// files of its own that a start needs.
+func ReleaseBallastIfFull(fsys vfs.FS) error {
+	if free, err := fsys.Free(); err != nil || free >= ballastStep {
+		return nil // a new directory has no ballast, and the next write meets any other error
+	}
+	return vfs.RemoveAll(fsys, ballastName)
+}
+
 // release removes the file.
 func (b *ballast) release() error {
 	b.mu.Lock()
