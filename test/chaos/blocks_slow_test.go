@@ -3,6 +3,7 @@
 package chaos
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -129,9 +130,12 @@ func TestSlowOverlappingHolesInAllHolders(t *testing.T) {
 	awaitCommandText(t, r, "us-east", "is rebuilt from us-east", true, repair...) // refused until eu-west has reconnected
 	verified(t, r)
 	for _, region := range r.All() {
-		if n := countEntries(t, r, region.Name); n < left || n >= entries {
-			t.Errorf("%s holds %d of %d entries, but %d had survived", region.Name, n, entries, left)
-		}
+		testkit.Await(t, convergeTimeout, func(context.Context) error { // verify compares only what the rebuilt replica has so far
+			if n := countEntries(t, r, region.Name); n < left || n >= entries {
+				return fmt.Errorf("%s holds %d of %d entries, but %d had survived", region.Name, n, entries, left)
+			}
+			return nil
+		})
 		awaitCommandText(t, r, region.Name, "is missing", false, "status")
 	}
 }

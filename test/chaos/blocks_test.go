@@ -106,7 +106,7 @@ func damageSpan(t testing.TB, r *Regions, node string, span int, how string) {
 		chunks = chunks[middle:]
 	}
 	for _, c := range chunks {
-		storetest.Corrupt(t, data, eastLog, c.Offsets.First)
+		c.Corrupt(t)
 	}
 }
 

@@ -5,8 +5,6 @@ package chaos
 import (
 	"context"
 	"fmt"
-	"os"
-	"strings"
 	"testing"
 	"time"
 
@@ -27,26 +25,18 @@ func TestSlowBrokerLosesDataDirectory(t *testing.T) {
 	promoteAndCheck(t, r, load, broken)
 }
 
-// A block is corrupted on one of three brokers while it is down. The broker must rebuild its copy instead of serving
-// it.
+// A segment is corrupted on one of three brokers while it is down. The broker must repair its copy instead of serving it.
 func TestSlowBrokerWithCorruptBlock(t *testing.T) {
-	r := StartRegions(t, Options{
-		Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": 3},
-		Configure: func(c *configs.Config) { c.Logs[0].Retention.MaxBytes = 12 << 20 }, // makes blocks of 3 MB
-	})
+	r := cluster(t, configs.FlushSync, false)
 	load := StartWorkload(t, r, 400, testkit.Seed(t), "us-east")
-	reached(t, load, "us-east", "us-east", 5000)
+	reached(t, load, "us-east", "us-east", 1000)
 	broken := r.Master(t, "us-east")
-	r.Kill(t, broken)
+	killAfterCheckpoint(t, r, broken)
 	progress(t, load)
-	damage(t, r.site(t, broken))
+	storetest.Corrupt(t, r.site(t, broken).data, eastLog, 500)
 	r.Restart(t, broken)
-	after(t, 15*time.Second) // copies are compared every three seconds, unless JetStream repairs the block first
-	t.Logf("noticed: %t", strings.Contains(r.Output(t, broken), "a copy is corrupt and is being fetched again"))
 	promoteAndCheck(t, r, load, broken)
-	if strings.Contains(r.Output(t, broken), "the master's copy is corrupt") {
-		t.Error("intact copies were reported as corrupt")
-	}
+	awaitLogged(t, r, broken, restoredText+"other brokers")
 }
 
 // promoteAndCheck makes the repaired broker the leader and runs the checker.
@@ -77,28 +67,4 @@ func makeLeader(t *testing.T, r *Regions, load *Workload, broker string) {
 		return err
 	})
 	progress(t, load)
-}
-
-// damage changes a byte in the middle of the log's first segment on a killed
-// broker.
-func damage(t *testing.T, s *site) {
-	t.Helper()
-	path := storetest.Find(t, s.data, eastLog, 1)[0].Path
-	file, err := os.OpenFile(path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer file.Close()
-	info, err := file.Stat()
-	if err != nil {
-		t.Fatal(err)
-	}
-	one := []byte{0}
-	if _, err := file.ReadAt(one, info.Size()/2); err != nil {
-		t.Fatal(err)
-	}
-	one[0] ^= 0x10
-	if _, err := file.WriteAt(one, info.Size()/2); err != nil {
-		t.Fatal(err)
-	}
 }

@@ -21,17 +21,14 @@ func TestSlowBrokerStaysDownAfterPowerCut(t *testing.T) {
 	r := cluster(t, configs.FlushAsync, true)
 	load := StartWorkload(t, r, 400, seed, "us-east")
 	reached(t, load, "eu-west", "us-east", 1500)
-	after(t, 2*maxRollback) // until the cluster's initial state is on disk
 	nodes := r.Nodes("us-east")
-	since := r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
-	load.RecordDiskLoss("us-east", since)
+	r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), nodes...)
 	for _, name := range nodes[:2] {
 		r.Launch(t, name)
 	}
 	for _, name := range nodes[:2] {
 		r.site(t, name).awaitReady(t)
 	}
-	load.RecordDiskLoss("us-east", since) // see allMachinesLosePower
 	progress(t, load)
 	r.Launch(t, nodes[2])
 	r.site(t, nodes[2]).awaitReady(t)

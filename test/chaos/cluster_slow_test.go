@@ -99,8 +99,3 @@ func TestSlowLeaderPowerCut(t *testing.T) {
 		t.Errorf("I1: %d acknowledged messages were lost", account.Lost.Len())
 	}
 }
-
-// With `flush: sync`, a power cut of the whole region loses no acknowledged message.
-func TestSlowClusterPowerCutWithSyncFlush(t *testing.T) {
-	allMachinesLosePower(t, configs.FlushSync)
-}

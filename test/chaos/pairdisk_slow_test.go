@@ -13,6 +13,7 @@ import (
 	"testing"
 	"time"
 
+	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/assess"
@@ -61,12 +62,13 @@ func TestSlowPairNodeLosesDataDirectory(t *testing.T) {
 	})
 }
 
-// A byte of a log is corrupted while its node is down. The node rebuilds its copy instead of serving it.
+// A byte of a log is corrupted while its node is down. The node repairs its copy instead of serving it.
 func TestSlowPairNodeWithCorruptBlock(t *testing.T) {
 	testPairDiskFault(t, func(p *pair, node string, _ *volume) (repair func()) {
+		storetest.Find(p.t, p.nodes[node].data, eastLog, 1)
 		p.nodes[node].process.Kill()
 		return func() {
-			damage(p.t.(*testing.T), p.nodes[node])
+			storetest.Corrupt(p.t, p.nodes[node].data, eastLog, 1)
 			p.launch(node)
 		}
 	})

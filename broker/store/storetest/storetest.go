@@ -130,12 +130,18 @@ func Find(t testing.TB, data string, id geo.CommitLog, offset geo.Offset) (found
 func Corrupt(t testing.TB, data string, id geo.CommitLog, offset geo.Offset) (lost geo.Range) {
 	t.Helper()
 	for _, c := range Find(t, data, id, offset) {
-		if err := c.corrupt(); err != nil && !os.IsNotExist(err) {
-			t.Fatal(err)
-		}
+		c.Corrupt(t)
 		lost = c.Offsets
 	}
 	return lost
+}
+
+// Corrupt changes a byte of the chunk, unless its file has been removed.
+func (c Chunk) Corrupt(t testing.TB) {
+	t.Helper()
+	if err := c.corrupt(); err != nil && !os.IsNotExist(err) {
+		t.Fatal(err)
+	}
 }
 
 func (c Chunk) corrupt() error {
