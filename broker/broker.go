@@ -33,11 +33,10 @@ import (
 
 // Broker is one embedded server of a region's cluster. It is safe for concurrent use.
 type Broker struct {
-	cfg     Config
-	engine  *embedded.Server
-	senders embedded.Senders
-	lock    io.Closer
-	api     *jsapi.Client
+	cfg    Config
+	engine *embedded.Server
+	lock   io.Closer
+	api    *jsapi.Client
 
 	*cluster.Inventory // set when the first server starts
 	reports            *cluster.Reports
@@ -62,6 +61,7 @@ type Broker struct {
 	// These are set when the first server starts.
 	reader     *partapi.Reader
 	directGets *partapi.DirectGets
+	buckets    *tenants.Buckets
 
 	virtual    *virtual.Server // set when the first server starts
 	hasVirtual atomic.Bool     // virtual has been set
@@ -136,6 +136,8 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 		}
 	}
 	c.Teams = b.teams.Accounts
+	// Logs do not need JetStream. A new cluster elects its meta leader at once.
+	c.CanSkipElection = func() bool { return b.cfg.SkipElection && b.roster != nil && b.roster.Check() == nil }
 	c.Parts = b.store
 	c.Failing = b.store.Failing
 	c.Recovered = func() {
@@ -179,11 +181,11 @@ func (b *Broker) start(ctx context.Context) error {
 	b.directGets = partapi.NewDirectGets(b.reader, partClients{b}, b.memory)
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
-	if err := b.serveParts(); err != nil {
+	if err := errors.Join(b.serveParts(), b.serveBuckets()); err != nil {
 		return fmt.Errorf("%w: serve the readers of logs: %w", embedded.ErrStart, err)
 	}
 	b.consumers.Start(b.api)
-	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.cfg.NoOwn, b.virtual)
+	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.buckets, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	var err error
 	b.serveAPI, err = b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup)

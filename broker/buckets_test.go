@@ -1,19 +1,28 @@
 package broker
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"geomq/broker/log/logstore"
+	"geomq/internal/testkit/must"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/log/logdef"
-	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
@@ -222,7 +231,7 @@ func TestBucketHistoryLimitSurvivesFence(t *testing.T) {
 		t.Fatal(err)
 	}
 	put()
-	await(t, func() bool { return extentOf(t, log).Entries <= 2 }) // the storage engine compacts in the background
+	await(t, func() bool { return extentOf(t, log).Entries <= 2 }) // it is compacted in the background
 	if e := extentOf(t, log); e.Entries != 2 || e.Last != 6 {
 		t.Errorf("the log holds %+v", e)
 	}
@@ -258,13 +267,152 @@ func bucketAfterGap(t *testing.T, brokers []*Broker) {
 
 // localLastSeq returns the end of a broker's own replica of a stream, or zero.
 func localLastSeq(b *Broker, name string) uint64 {
-	stream, err := private.StreamOf(b.server(), datadir.AppAccount, name)
-	if err != nil {
-		return 0
+	if info := b.api.CopyInfo(name); info != nil {
+		return info.State.LastSeq
 	}
-	store, err := stream.Store()
-	if err != nil {
-		return 0
+	return 0
+}
+
+// filledBucket is a bucket in its home whose keys are spread over many chunks of its log.
+type filledBucket struct {
+	*testing.T
+	cfg    Config
+	broker *Broker
+	kv     jetstream.KeyValue
+	values map[string]string
+}
+
+// lossless is the catalog of a node that has recorded no loss.
+type lossless struct {
+	emptyCatalog
+	noReasons
+}
+
+func newFilledBucket(t *testing.T) *filledBucket {
+	t.Parallel()
+	f := &filledBucket{T: t, values: map[string]string{}}
+	f.broker, _ = openHomeBucket(t)
+	f.cfg = f.broker.cfg
+	f.cfg.Catalog = lossless{}
+	f.kv = keyValue(t, f.broker)
+	for i := range 21 { // with an odd number, the middle of a file is in a value
+		value := make([]byte, 50_000)
+		rand.Read(value)
+		key := fmt.Sprint("key", i)
+		f.values[key] = fmt.Sprintf("%s=%x", key, value)
+		must.Get(f.kv.PutString(deadline(t), key, f.values[key]))(t)
 	}
-	return store.State().LastSeq
+	await(t, func() bool { return localLastSeq(f.broker, "KV_conf") == uint64(len(f.values)) })
+	return f
+}
+
+// restartWithDamage flips a bit in the middle of the largest file that matches a pattern.
+func (f *filledBucket) restartWithDamage(pattern string) {
+	f.broker.Close()
+	size := func(path string) int64 { return must.Get(os.Stat(path))(f).Size() }
+	files := must.Get(filepath.Glob(pattern))(f)
+	flipMiddle(f.T, slices.MaxFunc(files, func(a, b string) int { return cmp.Compare(size(a), size(b)) }))
+	f.broker = openBroker(f.T, f.cfg)
+	must.Get(f.broker.OpenOrigin(deadline(f), logdef.LogConfig{ID: conf, Topics: []geo.Topic{"$KV.conf.>"}, History: 2}))(f)
+	f.kv = keyValue(f.T, f.broker)
+}
+
+// unreadable returns the keys for which either kind of get fails. None may return a wrong answer.
+func (f *filledBucket) unreadable() (keys []string) {
+	f.Helper()
+	js := must.Get(connect(f, f.broker).JetStream())(f)
+	for key, want := range f.values {
+		direct, directErr := f.kv.Get(deadline(f), key)
+		stored, err := js.GetLastMsg("KV_conf", "$KV.conf."+key)
+		switch {
+		case errors.Is(directErr, jetstream.ErrKeyNotFound), errors.Is(err, nats.ErrMsgNotFound):
+			f.Errorf("%s reads as missing", key)
+		case directErr != nil || err != nil:
+			keys = append(keys, key)
+		case string(direct.Value()) != want || string(stored.Data) != want:
+			f.Errorf("%s has another value", key)
+		}
+	}
+	return keys
+}
+
+// listsKeys reports whether the keys can be listed. The list must then be complete.
+func (f *filledBucket) listsKeys() bool {
+	f.Helper()
+	keys, err := f.kv.Keys(deadline(f))
+	if (err == nil || errors.Is(err, jetstream.ErrNoKeysFound)) && len(keys) != len(f.values) {
+		f.Errorf("%d of %d keys are listed", len(keys), len(f.values))
+	}
+	return err == nil
+}
+
+func TestBucketWithCorruptMirrorLosesNoKey(t *testing.T) {
+	f := newFilledBucket(t)
+	f.restartWithDamage(filepath.Join(datadir.Stream(f.cfg.Data, "KV_conf"), "msgs", "*.blk"))
+	if keys := f.unreadable(); len(keys) > 0 {
+		t.Errorf("%v cannot be read, although the log is intact", keys)
+	}
+	buckets := f.broker.Buckets()
+	await(t, func() bool { return f.listsKeys() || buckets.Damage("conf") != nil })
+	if buckets.Damage("conf") == nil {
+		t.Fatal("the damage was not noticed")
+	}
+	if !must.Get(buckets.Rebuild(deadline(t), "conf"))(t) {
+		t.Fatal("the mirror was not rebuilt")
+	}
+	await(t, f.listsKeys)
+	must.NoError(t, buckets.Damage("conf"))
+}
+
+func TestBucketWithDamagedLogGivesNoWrongAnswer(t *testing.T) {
+	f := newFilledBucket(t)
+	f.restartWithDamage(filepath.Join(logstore.Dir(f.cfg.Data), "*", "parts", "*", "*"))
+	hidden := f.unreadable()
+	if len(hidden) == 0 {
+		t.Fatal("the damage hides no key")
+	}
+	for _, key := range hidden {
+		if revision, err := f.kv.Update(deadline(t), key, nil, 0); err == nil {
+			t.Fatalf("%s was created again, with revision %d", key, revision)
+		}
+	}
+	if !f.listsKeys() {
+		t.Error("the keys cannot be listed, although the mirror is intact")
+	}
+
+	must.Get(f.broker.Buckets().Rebuild(deadline(t), "conf"))(t)
+	short, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if err := f.broker.Buckets().Open(short, conf); err == nil {
+		t.Error("the mirror counts as complete")
+	}
+	if f.listsKeys() {
+		t.Error("the keys of an incomplete mirror are listed")
+	}
+	f.unreadable()
+}
+
+// Until the log is compacted, it has revisions that the mirror has dropped.
+func TestBucketMirrorMayDropSupersededRevisions(t *testing.T) {
+	t.Parallel()
+	b, _ := openHomeBucket(t)
+	kv := keyValue(t, b)
+	for _, key := range []string{"a", "a", "a", "b", "b", "c"} {
+		must.Get(kv.Put(deadline(t), key, nil))(t)
+	}
+	must.NoError(t, kv.Purge(deadline(t), "b"))
+	must.NoError(t, kv.Delete(deadline(t), "c"))
+	awaitHistory(t, kv, "a", 2, 3)
+	must.NoError(t, b.Buckets().Damage("conf"))
+	for revision, key := range map[uint64]string{1: "a", 5: "b"} {
+		if _, err := kv.GetRevision(deadline(t), key, revision); !errors.Is(err, jetstream.ErrKeyNotFound) {
+			t.Errorf("the dropped revision %d: %v", revision, err)
+		}
+	}
+	must.Get(kv.GetRevision(deadline(t), "a", 2))(t)
+	for _, key := range []string{"b", "c", "d"} {
+		if _, err := kv.Get(deadline(t), key); !errors.Is(err, jetstream.ErrKeyNotFound) {
+			t.Errorf("the absent key %s: %v", key, err)
+		}
+	}
 }

@@ -168,7 +168,7 @@ func (b *Broker) Subscriptions() (subjects []string, err error) {
 }
 
 // Sender returns the Sender for deliveries to clients.
-func (b *Broker) Sender() (*embedded.Sender, error) { return b.senders.Get(b.server(), nil) }
+func (b *Broker) Sender() (*embedded.Sender, error) { return b.engine.Sender() }
 
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.

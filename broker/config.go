@@ -59,6 +59,8 @@ type Config struct {
 	Compressed func(geo.CommitLog) bool
 	// SyncStreams makes JetStream sync its streams, consumers and Raft logs before it acknowledges. It does not affect logs.
 	SyncStreams bool
+	// SkipElection lets Open and Restart return while an existing cluster has no meta leader. Logs do not need one.
+	SkipElection bool
 	// PublishLatency, if not nil, returns the function that receives samples of the time from a message's arrival at an
 	// origin until the reply to its producer. That function must not block.
 	PublishLatency func(geo.CommitLog) func(time.Duration)

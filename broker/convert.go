@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -150,7 +151,7 @@ func (b *Broker) awaitJetStream(ctx context.Context) error {
 	var seen bool
 	var tasks sync.WaitGroup
 	tasks.Go(func() {
-		seen = sys.Poll(waiting, senderInterval, regionConverts)
+		seen = sys.Poll(waiting, time.Second, regionConverts)
 		cancel()
 	})
 	err := b.engine.Ready(waiting)

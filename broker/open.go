@@ -67,11 +67,16 @@ func (b *Broker) HasLimits(ctx context.Context, cfg logdef.LogConfig) (bool, err
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Reserve(topics)
 	if info, err := b.store.Info(ctx, id); err == nil && slices.Equal(logdef.TopicsOf(&info.Config), topics) {
+		b.own.MarkClaimed(topics)
 		return nil
 	}
 	names, err := b.own.Overlapping(ctx, topics)
-	if err != nil || len(names) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(names) == 0 {
+		b.own.MarkClaimed(topics)
+		return nil
 	}
 	return &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{
 		fmt.Sprintf("a client's own stream already captures some of its topics %q: delete %s or change its subjects, or give the log other topics", topics, strings.Join(names, ", "))}}

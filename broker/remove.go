@@ -39,30 +39,33 @@ func (b *Broker) remove(ctx context.Context, id geo.CommitLog, role logdef.Role)
 	return nil
 }
 
-// removeAuxiliary removes a stream that is not a log.
-func (b *Broker) removeAuxiliary(ctx context.Context, stream string) error {
+// removeMirror removes a bucket's stream.
+func (b *Broker) removeMirror(ctx context.Context, stream string) error {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	defer b.configs.Lock(stream)()
-	if !b.cfg.clustered() {
-		if err := datadir.NoteRemoval(b.cfg.Data, stream); err != nil {
-			return fmt.Errorf("remove %s: %w", stream, err)
-		}
+	remove := b.removeFiles
+	if b.cfg.clustered() { // it records the removal in its meta group, and another broker may create the stream again at once
+		remove = b.deleteStream
 	}
-	if err := b.removeStream(ctx, stream); err != nil {
+	if err := jsapi.IgnoreNoStream(remove(ctx, stream)); err != nil {
 		return fmt.Errorf("remove %s: %w", stream, err)
 	}
 	return nil
 }
 
-func (b *Broker) removeStream(ctx context.Context, stream string) error {
-	err := jsapi.Retry(ctx, func() error { return b.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) })
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		err = nil
-		if !b.cfg.clustered() {
-			// Any remaining files belong to no stream.
-			err = os.RemoveAll(datadir.Stream(b.cfg.Data, stream))
-		}
+func (b *Broker) deleteStream(ctx context.Context, stream string) error {
+	return jsapi.Retry(ctx, func() error { return b.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) })
+}
+
+// removeFiles deletes a stream of a standalone broker, and waits until its files are gone.
+func (b *Broker) removeFiles(ctx context.Context, stream string) error {
+	if err := datadir.NoteRemoval(b.cfg.Data, stream); err != nil {
+		return err
+	}
+	err := b.deleteStream(ctx, stream)
+	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) { // any remaining files belong to no stream
+		err = os.RemoveAll(datadir.Stream(b.cfg.Data, stream))
 	}
 	if err != nil {
 		return err
@@ -73,9 +76,6 @@ func (b *Broker) removeStream(ctx context.Context, stream string) error {
 	// Only now is it certain that the server has renamed the directory.
 	if err := datadir.AwaitGone(ctx, datadir.Removed(b.cfg.Data, stream)...); err != nil {
 		return err
-	}
-	if b.cfg.clustered() {
-		return nil
 	}
 	return datadir.ForgetRemoval(b.cfg.Data, stream)
 }

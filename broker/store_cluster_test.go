@@ -16,6 +16,8 @@ import (
 
 	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -150,6 +152,57 @@ func TestClusterServesAfterDisksAreWiped(t *testing.T) {
 	c.restart(c.wipe, 0, 1, 2)
 	c.open(logdef.LogConfig{Replicas: 3})
 	c.checkEachLeader(0)
+}
+
+// JetStream takes 4 to 9 s to elect a meta leader after a restart. Here it never does, because it expects seven members.
+func TestClusterServesLogsWithoutAMetaLeader(t *testing.T) {
+	c := newStoreCluster(t)
+	c.open(logdef.LogConfig{Replicas: 3})
+	js := must.Get(testkit.JetStream(connect(t, c.brokers[0])))(t)
+	must.Get(js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own.>"}}))(t)
+	var absent []string
+	for range 4 {
+		absent = append(absent, testkit.FreePort(t))
+	}
+	c.restart(func(cfg *Config) {
+		cfg.SkipElection = true
+		cfg.Routes = slices.Concat(cfg.Routes, absent)
+		must.NoError(t, os.RemoveAll(datadir.Group(cfg.Data, datadir.MetaGroup)))
+	}, 0, 1, 2)
+
+	var l *CommitLog
+	for _, b := range c.brokers { // as their nodes would
+		l = must.Get(b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: ordersTopics, Replicas: 3}))(t)
+	}
+	must.Get(l.Fence(deadline(t)))(t)
+	must.NoError(t, l.Unfence(deadline(t), ordersTopics))
+	c.checkEachLeader(0)
+	js = must.Get(testkit.JetStream(connect(t, c.brokers[0])))(t)
+	if name, err := js.StreamNameBySubject(deadline(t), "orders.a"); err != nil || name != orders.Stream() {
+		t.Errorf("a lookup by subject has returned %q, %v", name, err)
+	}
+
+	other := logdef.LogConfig{ID: geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"own.a"}, Replicas: 3}
+	must.Eventually(t, time.Minute, func() error {
+		_, err := c.brokers[1].OpenOrigin(deadline(t), other)
+		if err == nil {
+			t.Fatal("a log has the subjects of a client's stream")
+		}
+		if errors.Is(err, jsapi.ErrConflict) {
+			return nil
+		}
+		return err
+	})
+	other.Topics = []geo.Topic{"other.>"}
+	must.Get(c.brokers[1].OpenOrigin(deadline(t), other))(t)
+	for name, want := range map[string]bool{"OWN": true, "ORDERS": false} {
+		if exists, err := c.brokers[2].api.Exists(deadline(t), name); err != nil || exists != want {
+			t.Errorf("the stream %s exists: %t, %v", name, exists, err)
+		}
+	}
+	if slices.ContainsFunc(c.brokers, func(b *Broker) bool { return b.server().JetStreamIsLeader() }) {
+		t.Error("JetStream has elected a leader, so the test proves nothing")
+	}
 }
 
 func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {

@@ -33,7 +33,7 @@ func newConsumers(ctx context.Context, b *Broker) *consumers.Manager {
 	cfg := consumers.ManagerConfig{
 		Name: b.cfg.Name, Region: b.cfg.Cluster, Brokers: b.cfg.Brokers,
 		Stores: b.store, Reasons: holeReasons{b}, Clients: cursorClients{b}, Memory: b.memory, Log: b.cfg.Log,
-		Server: b.server, Cluster: b.reports, Store: b.store,
+		Server: b.server, Sender: b.Sender, Cluster: b.reports, Store: b.store,
 	}
 	cfg.Groups, _ = b.cfg.Catalog.(cursors.Groups)
 	manager := consumers.NewManager(ctx, cfg)

@@ -96,6 +96,7 @@ func withoutMirrors(response []byte) []byte {
 	} else if json.Unmarshal(info["config"], &config) == nil {
 		delete(info, "mirror")
 		delete(config, "mirror")
+		config["allow_direct"] = json.RawMessage("true") // geomq answers them
 		info["config"], _ = json.Marshal(config)
 	}
 	response, _ = json.Marshal(info)

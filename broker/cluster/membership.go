@@ -127,7 +127,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 	err = api.Streams(ctx, func(info *server.StreamInfo) {
 		cfg := &info.Config
 		led[cfg.Name] = info.Cluster != nil && info.Cluster.Leader != ""
-		if !led[cfg.Name] || isSenderStream(account, cfg.Name) || !match(info) {
+		if !led[cfg.Name] || !match(info) {
 			return
 		}
 		managed := cfg.Metadata[jsapi.MetaRole] != "" || cfg.Metadata[jsapi.MetaBucket] != ""
@@ -140,7 +140,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 		return nil, err
 	}
 	for _, name := range names {
-		if !led[name] && !isSenderStream(account, name) {
+		if !led[name] {
 			return nil, &jsapi.LeaderlessError{Account: account, Stream: name}
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
@@ -14,16 +13,6 @@ import (
 )
 
 // These are the parts of Membership's methods that concern the storage engine. JetStream's follow them, for the clients' streams.
-
-// SenderStream returns the name of a broker's stream for deliveries.
-func SenderStream(broker string) string { return senderStreamOf(jsapi.RaftID(broker)) }
-
-func senderStreamOf(memberID string) string { return jsapi.SenderStream + "-" + memberID }
-
-// isSenderStream reports whether a stream is empty, and belongs to one broker for as long as that is a member.
-func isSenderStream(account, stream string) bool {
-	return account == datadir.AppAccount && strings.HasPrefix(stream, jsapi.SenderStream)
-}
 
 // withRoster adds the brokers that only the storage engine counts, and the names that JetStream does not know.
 func (m Membership) withRoster(members []jsapi.Member) []jsapi.Member {
@@ -71,23 +60,7 @@ func (m Membership) removeFromRoster(ctx context.Context, member jsapi.Member, p
 	if err := m.roster.Remove(ctx, member.Name); err != nil {
 		return err
 	}
-	if err := m.awaitLeft(ctx, member, progress, func(context.Context) error { return nil }); err != nil {
-		return err
-	}
-	return jsapi.Retry(ctx, func() error { return m.deleteSenderStream(ctx, member) })
-}
-
-// deleteSenderStream returns nil once the cluster no longer lists a stopped member's stream for deliveries.
-func (m Membership) deleteSenderStream(ctx context.Context, member jsapi.Member) error {
-	stream := senderStreamOf(member.ID)
-	names, err := m.api.Names(ctx)
-	if err != nil || !slices.Contains(names, stream) {
-		return err
-	}
-	ctx, cancel := context.WithTimeout(ctx, 100*time.Millisecond)
-	defer cancel()
-	_ = m.api.Call(ctx, "STREAM.DELETE."+stream, nil, nil) // only that member would respond
-	return jsapi.ErrNotYet
+	return m.awaitLeft(ctx, member, progress, func(context.Context) error { return nil })
 }
 
 // awaitLeft calls step until nothing is left to move off a member.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -48,9 +47,7 @@ func exists(path string) bool {
 }
 
 // isOld reports whether a JetStream stream is one in which earlier releases stored geomq's own data.
-func isOld(stream string) bool {
-	return logstore.IsOwn(stream) && !strings.HasPrefix(stream, jsapi.SenderStream)
-}
+func isOld(stream string) bool { return logstore.IsOwn(stream) }
 
 func oldStreams(data string) []datadir.Store {
 	return slices.DeleteFunc(datadir.AppStreams(data), func(dir datadir.Store) bool { return !isOld(dir.Name()) })

@@ -4,9 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"geomq/internal/node/service/checkpoint"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -335,4 +338,119 @@ func TestUnknownRequestOfAnotherRegionIsNotStoredAsAPut(t *testing.T) {
 	if stored := w.held("us-east"); len(reply) > 0 || len(stored) > 0 {
 		t.Errorf("the reply is %q, and ORDERS has %d entries", reply, len(stored))
 	}
+}
+
+// dropFromMirror removes a revision from a node's copy of the bucket conf, as JetStream does once it has read a corrupt message.
+func (w *deployment) dropFromMirror(node geo.Region, revision uint64) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		store, err := w.nodes[node].Broker().Engine().API().LocalStore("KV_conf")
+		if err != nil {
+			return err
+		}
+		if removed, err := store.RemoveMsg(revision); !removed {
+			return errors.Join(fmt.Errorf("%s does not have revision %d yet", node, revision), err)
+		}
+		return nil
+	})
+}
+
+// bucketWithKeys creates the bucket conf with three keys, each of which is its own value.
+func (w *deployment) bucketWithKeys(at geo.Region) (keys []string) {
+	w.t.Helper()
+	op := api.CreateBucketRequest{Bucket: "conf", Home: w.cfgs[at].Region, History: 1}
+	must.Get(w.nodes[at].Backend().CreateBucket(w.t.Context(), op, ignoreSteps))(w.t)
+	kv := must.Get(w.client(at).KeyValue(w.t.Context(), "conf"))(w.t)
+	keys = []string{"a", "b", "c"}
+	for _, key := range keys {
+		must.Get(kv.PutString(w.t.Context(), key, key))(w.t)
+	}
+	return keys
+}
+
+// awaitKeys waits until a client can read and list the keys of the bucket conf. It may get errors, but no wrong answer.
+func (w *deployment) awaitKeys(at geo.Region, keys []string) {
+	w.t.Helper()
+	js := w.client(at)
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		kv, err := js.KeyValue(ctx, "conf")
+		if err != nil {
+			return err
+		}
+		for _, key := range keys {
+			_, err := kv.Get(ctx, key)
+			if errors.Is(err, jetstream.ErrKeyNotFound) {
+				w.t.Fatalf("%s reads as missing", key)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		listed, err := kv.Keys(ctx)
+		if err == nil && !slices.Equal(listed, keys) {
+			w.t.Fatalf("the keys are %q, want %q", listed, keys)
+		}
+		return err
+	})
+}
+
+// mirrorCreated returns when a node's copy of the bucket conf was created, or the zero time if it has none.
+func (w *deployment) mirrorCreated(node geo.Region) time.Time {
+	if info := w.nodes[node].Broker().Engine().API().CopyInfo("KV_conf"); info != nil {
+		return info.Created
+	}
+	return time.Time{}
+}
+
+func TestBucketIsRebuiltIfItsMirrorLosesAKey(t *testing.T) {
+	// Each topology returns the node at which the bucket is written, the damaged one, and the one at which it is read.
+	topologies := map[string]func(*testing.T) (w *deployment, home, damaged, reader geo.Region){
+		"single broker": func(t *testing.T) (*deployment, geo.Region, geo.Region, geo.Region) {
+			return newDeployment(t, nil, "us-east"), "us-east", "us-east", "us-east"
+		},
+		"cluster": func(t *testing.T) (*deployment, geo.Region, geo.Region, geo.Region) {
+			w, brokers := newCluster(t)
+			return w, brokers[0], brokers[1], brokers[2]
+		},
+		"master and slave": func(t *testing.T) (*deployment, geo.Region, geo.Region, geo.Region) {
+			w := newPairDeployment(t)
+			master, _ := w.master()
+			return w, "eu-west-1", master, master
+		},
+	}
+	for name, deploy := range topologies {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, home, damaged, reader := deploy(t)
+			keys := w.bucketWithKeys(home)
+			w.dropFromMirror(damaged, 3)
+			before := w.mirrorCreated(damaged)
+			w.awaitKeys(reader, keys)
+			if !w.mirrorCreated(damaged).After(before) {
+				t.Error("the damaged copy is still in use")
+			}
+		})
+	}
+}
+
+// A single copy of a mirror is not synced.
+func TestBucketIsRebuiltOnlyAfterAnUncleanShutdown(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east")
+	keys := w.bucketWithKeys("us-east")
+	before := w.mirrorCreated("us-east")
+	w.stop("us-east")
+	w.start("us-east")
+	w.await("us-east")
+	w.awaitKeys("us-east", keys)
+	if created := w.mirrorCreated("us-east"); !created.Equal(before) {
+		t.Errorf("the mirror of %s was rebuilt at %s, after a clean shutdown", before, created)
+	}
+
+	w.stop("us-east")
+	must.NoError(t, must.Get(checkpoint.Open(w.cfgs["us-east"].Data))(t).MarkRunning())
+	w.start("us-east")
+	w.await("us-east")
+	must.WaitFor(t, startTimeout, "a new mirror", func() bool { return w.mirrorCreated("us-east").After(before) })
+	w.awaitKeys("us-east", keys)
 }

@@ -102,6 +102,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways = n.shared.Configured.SomeFlushed()
 	cfg.SyncStreams = n.cfg.Own.Flush == configs.FlushSync
+	cfg.SkipElection = true
 	cfg.Groups = assigned
 	cfg.Memory = n.shared.Memory.Budget
 	n.linkSockets.WantsBBR = n.wantsBBR

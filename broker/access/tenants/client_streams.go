@@ -24,11 +24,14 @@ import (
 type ClientStreams struct {
 	api     *jsapi.Client
 	parts   *partapi.API
+	buckets *Buckets
 	virtual *virtual.Server
 	// mu is held for reading while a request is checked and executed, and for writing while topics are reserved.
 	mu    sync.RWMutex
 	taken []string
-	shut  string // why streams may not be created or updated, or empty
+	// claimed has the reserved topics that no client's stream captures. That cannot change until they are released.
+	claimed geo.Topics
+	shut    string // why streams may not be created or updated, or empty
 }
 
 // ClientStream is a stream that a client has created.
@@ -42,8 +45,8 @@ type ClientStream struct {
 
 // NewClientStreams returns the Streams of the broker that api queries. A non-empty shut is the reason why clients may not create
 // streams.
-func NewClientStreams(api *jsapi.Client, parts *partapi.API, shut string, virtual *virtual.Server) *ClientStreams {
-	return &ClientStreams{api: api, parts: parts, shut: shut, virtual: virtual}
+func NewClientStreams(api *jsapi.Client, parts *partapi.API, buckets *Buckets, shut string, virtual *virtual.Server) *ClientStreams {
+	return &ClientStreams{api: api, parts: parts, buckets: buckets, shut: shut, virtual: virtual}
 }
 
 // Shut rejects the creation and update of streams with the given reason, or allows them again if it is empty. Deleting
@@ -76,7 +79,8 @@ func (s *ClientStreams) InfosOf(ctx context.Context, account string) (infos []*s
 }
 
 func infosOf(ctx context.Context, api *jsapi.Client) (all []*server.StreamInfo, complete bool, err error) {
-	names, err := namesOf(ctx, api, "")
+	names, err := api.Names(ctx)
+	names = slices.DeleteFunc(names, IsInternal)
 	if err != nil || len(names) == 0 {
 		return nil, err == nil, err
 	}
@@ -106,26 +110,6 @@ func list(ctx context.Context, api *jsapi.Client, team string) (all []ClientStre
 		all = append(all, own)
 	}
 	return all, err
-}
-
-// namesOf returns the clients' streams that overlap subject, or all if it is empty.
-func namesOf(ctx context.Context, api *jsapi.Client, subject string) (names []string, err error) {
-	for offset := 0; ; {
-		request := server.JSApiStreamNamesRequest{ApiPagedRequest: server.ApiPagedRequest{Offset: offset}, Subject: subject}
-		var page server.JSApiStreamNamesResponse
-		if err := api.Read(ctx, "STREAM.NAMES", request, &page); err != nil {
-			return nil, err
-		}
-		for _, name := range page.Streams {
-			if !IsInternal(name) {
-				names = append(names, name)
-			}
-		}
-		offset += len(page.Streams)
-		if len(page.Streams) == 0 || offset >= page.Total {
-			return names, nil
-		}
-	}
 }
 
 // Serve handles requests until the system connection is closed. The brokers of a cluster form a queue group.
@@ -188,16 +172,38 @@ func (s *ClientStreams) Release(topics []geo.Topic) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.taken = slices.DeleteFunc(s.taken, func(t string) bool { return slices.Contains(topics, geo.Topic(t)) })
+	s.claimed = slices.DeleteFunc(s.claimed, func(t geo.Topic) bool { return slices.Contains(topics, t) })
 }
 
-// Overlapping returns the clients' streams that capture any of the topics.
+// MarkClaimed records that no client's stream captures any of these reserved topics.
+func (s *ClientStreams) MarkClaimed(topics []geo.Topic) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, topic := range topics {
+		if !slices.Contains(s.claimed, topic) {
+			s.claimed = append(s.claimed, topic)
+		}
+	}
+}
+
+func (s *ClientStreams) isClaimed(subject geo.Topic) bool {
+	s.mu.RLock()
+	defer s.mu.RUnlock()
+	return slices.ContainsFunc(s.claimed, func(topic geo.Topic) bool { return topic.Covers(subject) })
+}
+
+// Overlapping returns the clients' streams that capture any of the topics. It does not ask JetStream about claimed ones, so a log can
+// reopen while that elects a leader.
 func (s *ClientStreams) Overlapping(ctx context.Context, topics []geo.Topic) (names []string, err error) {
 	for _, topic := range topics {
-		some, err := namesOf(ctx, s.api, string(topic))
+		if s.isClaimed(topic) {
+			continue
+		}
+		some, err := s.api.Capturing(ctx, topic)
 		if err != nil {
 			return nil, err
 		}
-		names = append(names, some...)
+		names = append(names, slices.DeleteFunc(some, IsInternal)...)
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil

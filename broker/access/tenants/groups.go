@@ -37,6 +37,12 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 				_ = m.RespondMsg(answer) // the client may be gone
 				return
 			}
+			if r.Creates() {
+				if refusal := s.buckets.admitConsumer(r.Stream); refusal != nil {
+					s.refuse(m, refusal)
+					return
+				}
+			}
 			s.forward(m, endpoint)
 		}
 	})

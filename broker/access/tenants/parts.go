@@ -29,6 +29,10 @@ func (s *ClientStreams) answerGet(m *nats.Msg, endpoint string, caller server.Cl
 		return false
 	}
 	if caller.Account == datadir.AppAccount {
+		if bucket := s.buckets.servedAs(strings.TrimPrefix(endpoint, jsapi.GetEndpoint)); bucket != nil {
+			s.api.Respond(m, bucket.answerGet(m.Data))
+			return true
+		}
 		if response, ok := s.parts.Answer(endpoint, m.Header, m.Data); ok {
 			s.api.Respond(m, response)
 			return true

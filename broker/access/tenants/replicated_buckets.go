@@ -4,22 +4,51 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/consume/partapi"
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
-// Buckets manages the bucket streams of one region.
-type Buckets struct {
-	API *jsapi.Client
-	// Remove deletes a stream and waits until its files are gone.
+// BucketsConfig has the dependencies of Buckets.
+type BucketsConfig struct {
+	Broker     string
+	API        *jsapi.Client
+	Logs       BucketLogs
+	Reader     *partapi.Reader
+	DirectGets *partapi.DirectGets
+	// Neighbours returns the names of the connected brokers, including this one.
+	Neighbours func() ([]string, error)
+	// Remove deletes a mirror, which can then be created again.
 	Remove func(ctx context.Context, stream string) error
+}
+
+// BucketLogs describes the logs of buckets. *logstore.Store implements it.
+type BucketLogs interface {
+	Info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error)
+	CopyInfo(id geo.CommitLog) *server.StreamInfo
+	Newest(ctx context.Context, id geo.CommitLog, topics geo.Topics) (geo.Offset, error)
+}
+
+// Buckets manages the mirrors of a region's multi-region buckets, and answers their reads at one broker. It is safe for concurrent use.
+type Buckets struct {
+	BucketsConfig
+
+	mu     sync.Mutex // guards served
+	served map[geo.Bucket]*servedBucket
+}
+
+// NewBuckets returns Buckets that serve none yet.
+func NewBuckets(cfg BucketsConfig) *Buckets {
+	return &Buckets{BucketsConfig: cfg, served: map[geo.Bucket]*servedBucket{}}
 }
 
 // catchUpInterval is how often a new bucket is polled until it has caught up.
@@ -29,19 +58,41 @@ const catchUpInterval = 10 * time.Millisecond
 // one of the same name.
 const metaSource = "geomq.source-created"
 
+// metaWhole is the metadata key that marks a mirror which has once caught up with its log.
+const metaWhole = "geomq.whole"
+
+func isMirror(info *server.StreamInfo) bool {
+	return info.Config.Metadata[jsapi.MetaBucket] != "" && info.Config.Mirror != nil
+}
+
+// isWhole also accepts the mark of 0.5.0, which let JetStream answer direct gets.
+func isWhole(mirror *server.StreamInfo) bool {
+	return mirror.Config.Metadata[metaWhole] != "" || mirror.Config.AllowDirect
+}
+
+// isReplaced reports whether a mirror was built from an earlier log of the same name.
+func isReplaced(log, mirror *server.StreamInfo) bool {
+	if recorded := mirror.Config.Metadata[metaSource]; recorded != "" {
+		return recorded != strconv.FormatInt(log.Created.UnixNano(), 10)
+	}
+	return log.Created.After(mirror.Created) // older versions did not record the source
+}
+
 // BucketState is the local state of a bucket.
 type BucketState struct {
-	// Log is the mirrored stream, or empty if the bucket does not exist. Whole is set once the bucket has caught up and
-	// clients may read it.
+	// Log is the mirrored stream, or empty if the bucket does not exist. Whole is set once the mirror has caught up.
 	Log   string
 	Whole bool
 	// Revision is the newest revision, and Revisions the number stored.
 	Revision, Revisions, Bytes uint64
+	// Synced is set if the mirror survives a crash, because it is replicated.
+	Synced  bool
+	Created time.Time
 }
 
 // stream returns the configuration of the bucket's mirror of a log.
 func stream(b geo.Bucket, log *server.StreamConfig, created time.Time) server.StreamConfig {
-	return server.StreamConfig{
+	cfg := server.StreamConfig{
 		Name: b.Stream(), Storage: server.FileStorage, Replicas: log.Replicas, Placement: log.Placement,
 		Retention: server.LimitsPolicy, Discard: server.DiscardOld,
 		MaxMsgs: jsapi.Unlimited, MaxBytes: jsapi.Unlimited, MaxMsgsPer: log.MaxMsgsPer, MaxConsumers: jsapi.Unlimited, MaxMsgSize: jsapi.Unlimited,
@@ -49,16 +100,23 @@ func stream(b geo.Bucket, log *server.StreamConfig, created time.Time) server.St
 		Mirror:   &server.StreamSource{Name: log.Name},
 		Metadata: map[string]string{jsapi.MetaBucket: string(b), metaSource: strconv.FormatInt(created.UnixNano(), 10)},
 	}
+	if cfg.Replicas <= 1 { // it is rebuilt after a crash, so it needs no syncs; JetStream allows that only for a single copy
+		cfg.PersistMode = server.AsyncPersistMode
+	}
+	return cfg
 }
 
-// Open makes the bucket mirror a local log. If a client has created a bucket of that name, the error is a
-// *jsapi.ConflictError.
-func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
+// Open makes the bucket mirror a local log, which must be complete, and waits until it has caught up. If a client has created a
+// bucket of that name, the error is a *jsapi.ConflictError.
+func (b *Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 	bucket, _, is := log.Log.Bucket()
 	if !is {
 		return fmt.Errorf("%w: %s is not the log of a bucket", geo.ErrBucket, log)
 	}
-	source, err := b.API.StoredInfo(ctx, log.Stream())
+	if err := b.Serve(bucket); err != nil {
+		return err
+	}
+	source, err := b.Logs.Info(ctx, log)
 	if err != nil {
 		return err
 	}
@@ -73,17 +131,41 @@ func (b Buckets) Open(ctx context.Context, log geo.CommitLog) error {
 			return err
 		}
 	}
-	unfenced := logdef.Unfence(source.Config) // a newly arrived log is fenced, which suspends its limits
-	if err := b.API.Create(ctx, stream(bucket, &unfenced, source.Created)); err != nil {
-		return err
+	if have.Log != log.Stream() {
+		unfenced := logdef.Unfence(source.Config) // a newly arrived log is fenced, which suspends its limits
+		if err := b.API.Create(ctx, stream(bucket, &unfenced, source.Created)); err != nil {
+			return err
+		}
 	}
-	return b.enableReads(ctx, bucket, log)
+	return b.awaitWhole(ctx, bucket, log)
 }
 
-// enableReads waits until the bucket has caught up with the log, and then enables the direct gets with which clients
-// read. Before that, existing keys would appear to be missing.
-func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.CommitLog) error {
-	last, err := b.API.Newest(ctx, log, geo.Topics{bucket.Topic()})
+// Rebuild replaces a bucket's mirror with an empty one, which Open completes. Gets continue meanwhile. It does nothing unless the log
+// from which the mirror was built is still there, because the mirror then has the region's only values.
+func (b *Buckets) Rebuild(ctx context.Context, bucket geo.Bucket) (rebuilt bool, err error) {
+	mirror, err := b.API.StoredInfo(ctx, bucket.Stream())
+	if err != nil || !isMirror(mirror) {
+		return false, jsapi.IgnoreNoStream(err)
+	}
+	log, err := geo.ParseCommitLog(mirror.Config.Mirror.Name)
+	if err != nil {
+		return false, err
+	}
+	source, err := b.Logs.Info(ctx, log)
+	if err != nil || isReplaced(source, mirror) {
+		return false, jsapi.IgnoreNoStream(err)
+	}
+	b.servedAs(bucket.Stream()) // it remembers the log
+	if err := b.Remove(ctx, bucket.Stream()); err != nil {
+		return false, err
+	}
+	unfenced := logdef.Unfence(source.Config)
+	return true, b.API.Create(ctx, stream(bucket, &unfenced, source.Created))
+}
+
+// awaitWhole waits until the mirror has caught up with the log, and then marks it.
+func (b *Buckets) awaitWhole(ctx context.Context, bucket geo.Bucket, log geo.CommitLog) error {
+	last, err := b.Logs.Newest(ctx, log, geo.Topics{bucket.Topic()})
 	if err != nil {
 		return err
 	}
@@ -94,7 +176,9 @@ func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.Com
 		}
 		if info.State.LastSeq >= uint64(last) {
 			next := info.Config
-			next.AllowDirect = true
+			next.Metadata = maps.Clone(next.Metadata)
+			next.Metadata[metaWhole] = "true"
+			next.AllowDirect = false // geomq answers them
 			if err := b.API.UpdateStream(ctx, next); err != nil {
 				return err
 			}
@@ -107,25 +191,28 @@ func (b Buckets) enableReads(ctx context.Context, bucket geo.Bucket, log geo.Com
 }
 
 // State returns a bucket's local state. The errors are those of Open.
-func (b Buckets) State(ctx context.Context, bucket geo.Bucket) (BucketState, error) {
+func (b *Buckets) State(ctx context.Context, bucket geo.Bucket) (BucketState, error) {
 	info, err := b.API.StoredInfo(ctx, bucket.Stream())
 	switch {
 	case jsapi.HasCode(err, jsapi.CodeStreamNotFound):
 		return BucketState{}, nil
 	case err != nil:
 		return BucketState{}, err
-	case info.Config.Metadata[jsapi.MetaBucket] == "" || info.Config.Mirror == nil:
+	case !isMirror(info):
 		return BucketState{}, &jsapi.ConflictError{Stream: bucket.Stream(), Differences: []string{
 			fmt.Sprintf("a client has created a regional bucket %s, which conflicts with the multi-region bucket; copy the data that you need, then delete it (nats kv del %s)", bucket, bucket)}}
 	}
-	return BucketState{Log: info.Config.Mirror.Name, Whole: info.Config.AllowDirect, Revision: info.State.LastSeq, Revisions: info.State.Msgs, Bytes: info.State.Bytes}, nil
+	return BucketState{
+		Log: info.Config.Mirror.Name, Whole: info.Config.Metadata[metaWhole] != "", Revision: info.State.LastSeq, Revisions: info.State.Msgs,
+		Bytes: info.State.Bytes, Synced: info.Config.Replicas > 1, Created: info.Created,
+	}, nil
 }
 
 // Stale reports whether the bucket's stream was built from an earlier stream of the log's name, or holds a
 // revision at one of the truncated offsets.
-func (b Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ranges) (bool, error) {
+func (b *Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ranges) (bool, error) {
 	bucket, _, _ := log.Log.Bucket()
-	source, err := b.API.StoredInfo(ctx, log.Stream())
+	source, err := b.Logs.Info(ctx, log)
 	if err != nil {
 		return false, err
 	}
@@ -133,11 +220,7 @@ func (b Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ran
 	if err != nil {
 		return false, err
 	}
-	replaced := source.Created.After(derived.Created) // older versions did not record the source
-	if recorded := derived.Config.Metadata[metaSource]; recorded != "" {
-		replaced = recorded != strconv.FormatInt(source.Created.UnixNano(), 10)
-	}
-	if replaced {
+	if isReplaced(source, derived) {
 		return true, nil
 	}
 	for _, r := range truncated {
@@ -155,8 +238,9 @@ func (b Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ran
 	return false, nil
 }
 
-// Close removes a bucket's stream, unless a client created it.
-func (b Buckets) Close(ctx context.Context, bucket geo.Bucket) error {
+// Close removes a bucket's stream, unless a client created it, and stops answering its reads.
+func (b *Buckets) Close(ctx context.Context, bucket geo.Bucket) error {
+	defer b.stopServing(bucket)
 	have, err := b.State(ctx, bucket)
 	if err != nil || have.Log == "" {
 		return nil // geomq has no stream of that name

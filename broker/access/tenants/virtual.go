@@ -2,6 +2,7 @@ package tenants
 
 import (
 	"encoding/json"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -9,6 +10,8 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/consume/virtual"
 	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
+	"geomq/geo"
 )
 
 // CallerOf returns the caller for a client with all rights.
@@ -58,7 +61,7 @@ func IsList(endpoint string) bool { return endpoint == "STREAM.NAMES" || endpoin
 
 // list responds to STREAM.NAMES or STREAM.LIST in the logs' account.
 func (s *ClientStreams) list(m *nats.Msg, endpoint string, caller server.ClientInfo) {
-	response, err := s.Request(m.Header, endpoint, m.Data)
+	response, err := s.listJetStream(m, endpoint)
 	if err != nil {
 		s.refuse(m, Unavailable)
 		return
@@ -71,4 +74,16 @@ func (s *ClientStreams) list(m *nats.Msg, endpoint string, caller server.ClientI
 		response = s.WithVirtual(CallerOf(caller), endpoint, m.Data, response)
 	}
 	s.api.Respond(m, response)
+}
+
+// listJetStream returns JetStream's part of a list. Many clients look a stream up by its subject before they consume. If that is a log's,
+// no other stream captures it, and the lookup does not have to wait while JetStream elects a leader.
+func (s *ClientStreams) listJetStream(m *nats.Msg, endpoint string) ([]byte, error) {
+	var request server.JSApiStreamNamesRequest
+	isLookup := endpoint == "STREAM.NAMES" && jsapi.Decode(m.Data, &request) == nil && server.IsValidSubject(request.Subject)
+	if !isLookup || !s.isClaimed(geo.Topic(request.Subject)) || strings.HasPrefix(request.Subject, "$KV.") { // a bucket has a mirror
+		return s.Request(m.Header, endpoint, m.Data)
+	}
+	empty := server.JSApiStreamNamesResponse{Type: server.JSApiStreamNamesResponseType, Limit: server.JSApiNamesLimit}
+	return json.Marshal(empty)
 }

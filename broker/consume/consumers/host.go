@@ -20,8 +20,7 @@ type host struct {
 	server func() *server.Server // returns the running server
 	store  *logstore.Store
 	api    *jsapi.Client
-
-	senders embedded.Senders
+	sender func() (*embedded.Sender, error)
 }
 
 func (h *host) Created(ctx context.Context, id geo.CommitLog) (time.Time, error) {
@@ -33,7 +32,7 @@ func (h *host) Created(ctx context.Context, id geo.CommitLog) (time.Time, error)
 }
 
 func (h *host) Sender() (cursors.Sender, error) {
-	sender, err := h.senders.Get(h.server(), nil)
+	sender, err := h.sender()
 	if err != nil {
 		return nil, err
 	}

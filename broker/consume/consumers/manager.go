@@ -7,6 +7,7 @@ import (
 
 	"geomq/broker/consume/cursors"
 	"geomq/broker/log/logstore"
+	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -23,6 +24,7 @@ type ManagerConfig struct {
 	// Config needs no Host.
 	cursors.Config
 	Server  func() *server.Server // returns the running server
+	Sender  func() (*embedded.Sender, error)
 	Cluster Cluster
 	// Store has the parts and their cursors.
 	Store *logstore.Store
@@ -38,7 +40,7 @@ type Manager struct {
 
 // NewManager returns a Manager, which must be closed. It reports lasting failures through ctx.
 func NewManager(ctx context.Context, cfg ManagerConfig) *Manager {
-	h := &host{server: cfg.Server, store: cfg.Store}
+	h := &host{server: cfg.Server, sender: cfg.Sender, store: cfg.Store}
 	cfg.Host = h
 	return &Manager{cfg: cfg, host: h, service: cursors.NewService(ctx, cfg.Config)}
 }

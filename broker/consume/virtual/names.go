@@ -58,18 +58,18 @@ func (n *streamNames) shadowed(ctx context.Context, account, name string) (bool,
 	if shadowed, known := n.lastShadowed(account, name); known && !shadowed {
 		return false, nil
 	}
-	err := api.Read(ctx, "STREAM.INFO."+name, nil, nil)
-	if err != nil && !jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
+	exists, err := api.Exists(ctx, name)
+	if err != nil {
 		return false, err
 	}
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if err == nil && !n.shadows[shadowKey{account, name}] {
+	if exists && !n.shadows[shadowKey{account, name}] {
 		n.log.Warn("a client's stream has the name of a log or alias, so clients in its account reach that stream instead of the log; "+
 			"rename one of them", "stream", name, "account", account)
 	}
-	n.shadows[shadowKey{account, name}] = err == nil
-	return err == nil, nil
+	n.shadows[shadowKey{account, name}] = exists
+	return exists, nil
 }
 
 func (n *streamNames) lastShadowed(account, name string) (shadowed, known bool) {

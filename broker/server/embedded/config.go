@@ -43,6 +43,8 @@ type Config struct {
 	Converting bool
 	// Outdated, if set, is called when a peer is refused because it runs 0.5.0 or an earlier release.
 	Outdated func()
+	// CanSkipElection, if set, reports whether a start may complete while JetStream's cluster has no meta leader.
+	CanSkipElection func() bool
 	// Parts is that of jsapi.Config.
 	Parts jsapi.Parts
 	// Failing, if set, returns another reason why the server must be restarted.

@@ -38,6 +38,7 @@ type Server struct {
 	mu      sync.RWMutex // guards the fields below
 	current *server.Server
 	log     *serverLog
+	sender  *Sender
 	address *net.TCPAddr       // listen address, unchanged by Restart
 	closed  bool               // set by End
 	cancel  context.CancelFunc // cancels a running Restart
@@ -84,18 +85,19 @@ func (e *Server) Start(ctx context.Context) error {
 		return err
 	}
 	e.api = jsapi.New(jsapi.Config{
-		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(),
+		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(), Brokers: e.cfg.Brokers,
 		Server: e.Running, Data: e.cfg.Data, Syncer: &e.syncer, Log: e.cfg.Log, Parts: e.cfg.Parts,
 	})
 	return nil
 }
 
 // Ready waits until JetStream responds, which in a cluster requires a meta leader, and until the routes are complete.
+// See Config.CanSkipElection.
 func (e *Server) Ready(ctx context.Context) error {
 	if e.cfg.Converting && !e.Running().JetStreamEnabled() {
 		return nil
 	}
-	if err := e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) }); err != nil {
+	if err := e.awaitJetStream(ctx); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(routesTimeout); e.halfConnected() && time.Now().Before(deadline); {
@@ -104,6 +106,22 @@ func (e *Server) Ready(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// metaLeaderTimeout is enough to find an existing meta leader, which sends a heartbeat every second. An election takes 4 to 9 s.
+const metaLeaderTimeout = 1500 * time.Millisecond
+
+func (e *Server) awaitJetStream(ctx context.Context) error {
+	if e.cfg.Converting || e.cfg.CanSkipElection == nil || !e.cfg.CanSkipElection() {
+		return e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) })
+	}
+	waiting, cancel := context.WithTimeout(ctx, metaLeaderTimeout)
+	defer cancel()
+	err := jsapi.Retry(waiting, func() error { return e.api.Ready(waiting) })
+	if waiting.Err() != nil && e.Running().JetStreamEnabled() {
+		return ctx.Err()
+	}
+	return err
 }
 
 // Two servers are connected by a pool of routes that accounts share, and by one route for the system account, which
@@ -133,10 +151,12 @@ func (e *Server) halfConnected() bool {
 }
 
 // use makes s, which logs to log, the current server.
-func (e *Server) use(s *server.Server, log *serverLog) {
+func (e *Server) use(s *server.Server, log *serverLog, sender *Sender) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.current, e.log = s, log
+	e.current = s
+	e.log = log
+	e.sender = sender
 }
 
 // Failing returns an error that wraps ErrEngine if the server's storage rejects writes, and otherwise nil. Such a
@@ -362,7 +382,11 @@ func (e *Server) launch(ctx context.Context) error {
 		log.leadingConsumer = func(account, stream, consumer string) { e.cfg.LeadingConsumer(s, account, stream, consumer) }
 	}
 	s.SetLoggerV2(log, false, false, false)
-	if err := e.cfg.Install(s, func() { e.use(s, log) }); err != nil {
+	sender, err := NewSender(s)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	if err := e.cfg.Install(s, func() { e.use(s, log, sender) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	s.Start() // blocks until all streams are recovered

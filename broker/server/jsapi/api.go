@@ -55,6 +55,7 @@ type Config struct {
 	Cluster string
 	// Standalone is set for a standalone server.
 	Standalone bool
+	Brokers    int                   // the configured size of the cluster
 	Server     func() *server.Server // returns the running server
 	Data       string                // its data directory
 	Syncer     *datadir.Syncer       // syncs its files
@@ -271,20 +272,6 @@ func (c *Client) pages(ctx context.Context, each func(*server.JSApiStreamListRes
 // IsLast reports whether page is the last. Counting items does not work, because unresponsive streams are in the total
 // but on no page. Requesting them would wait another 4 s and return duplicates.
 func IsLast(page server.ApiPaged) bool { return page.Offset+page.Limit >= page.Total }
-
-// Names returns the names of all streams of the account.
-func (c *Client) Names(ctx context.Context) (names []string, err error) {
-	for {
-		var page server.JSApiStreamNamesResponse
-		if err := c.Read(ctx, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page); err != nil {
-			return nil, err
-		}
-		names = append(names, page.Streams...)
-		if len(page.Streams) == 0 || len(names) >= page.Total {
-			return names, nil
-		}
-	}
-}
 
 // HasCode reports whether err is a JetStream error with the given code.
 func HasCode(err error, code uint16) bool {

@@ -28,8 +28,6 @@ const (
 const (
 	// CursorsStream holds the state of the cursors of all consumer groups in a region.
 	CursorsStream = "GEOMQ-CURSORS"
-	// SenderStream is empty, and lends its send queue. In a cluster it begins the name of each broker's stream for that.
-	SenderStream = "GEOMQ-SENDER"
 	// SharedSeals holds the seals of all replicated logs in a cluster.
 	SharedSeals = "GEOMQ-SEALS"
 	// SealsPrefix starts the name of every stream that holds the seals of one log.

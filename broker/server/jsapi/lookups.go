@@ -56,6 +56,15 @@ func (c *Client) LocalInfo(ctx context.Context, stream string) *server.StreamInf
 	return private.StoreInfo(store)
 }
 
+// CopyInfo describes this broker's copy of a stream, which may be a follower's. It returns nil if there is none, or if it is in memory.
+func (c *Client) CopyInfo(stream string) *server.StreamInfo {
+	store, err := c.LocalStore(stream)
+	if err != nil {
+		return nil
+	}
+	return private.StoreInfo(store)
+}
+
 // StoredInfo returns a stream's configuration and state. It uses the JetStream API, which handles requests serially, only if
 // there is no direct access.
 func (c *Client) StoredInfo(ctx context.Context, stream string) (*server.StreamInfo, error) {
@@ -220,11 +229,7 @@ func nextWithin(ctx context.Context, answers *nats.Subscription, timeout time.Du
 // Members returns the members of the meta group as this broker knows them, sorted by name. It is empty without a cluster.
 func (c *Client) Members() (members []Member) {
 	s := c.Server()
-	status := s.Raftz(&server.RaftzOptions{AccountFilter: datadir.SystemAccount, GroupFilter: datadir.MetaGroup})
-	if status == nil {
-		return nil
-	}
-	group, ok := (*status)[datadir.SystemAccount][datadir.MetaGroup]
+	group, ok := c.metaGroup()
 	if !ok {
 		return nil
 	}

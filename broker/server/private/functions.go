@@ -16,6 +16,11 @@ func removeServiceImport(account *server.Account, other, subject string)
 //go:linkname newOutbound github.com/nats-io/nats-server/v2/server.newJSPubMsg
 func newOutbound(inbox, subject, reply string, header, body []byte, consumer unsafe.Pointer, seq uint64) unsafe.Pointer
 
+// startSending creates a stream's outbound queue, and starts the goroutine that delivers its messages.
+//
+//go:linkname startSending github.com/nats-io/nats-server/v2/server.(*stream).setupSendCapabilities
+func startSending(stream unsafe.Pointer)
+
 // sendOutbound enqueues an outbound message.
 //
 //go:linkname sendOutbound github.com/nats-io/nats-server/v2/server.(*jsOutQ).send

@@ -59,18 +59,10 @@ func dial(t must.TB, s *server.Server, user string) *wire.Conn {
 	return must.Get(wire.Dial(context.Background(), wireOf(s, user)))(t)
 }
 
-const senderStream = "SENDER"
-
-func addSenderStream(t testing.TB, s *server.Server) {
-	js := must.Get(jetstream.New(natstest.Connect(t, s)))(t)
-	must.Get(js.CreateStream(t.Context(), jetstream.StreamConfig{Name: senderStream, Storage: jetstream.MemoryStorage}))(t)
-}
-
 func brokerOf(t testing.TB, s *server.Server) Broker {
-	addSenderStream(t, s)
-	senders := new(embedded.Senders)
+	sender := must.Get(embedded.NewSender(s))(t)
 	return Broker{
-		SendQueue: func() (SendQueue, error) { return senders.Get(s, nil) },
+		SendQueue: func() (SendQueue, error) { return sender, nil },
 		Wire:      func() wire.Config { return wire.Config{URL: s.ClientURL(), User: "agent"} },
 		Token:     func(purpose string) string { return access.Token([]byte("secret"), purpose) },
 	}
@@ -91,6 +83,8 @@ func runServer(t testing.TB, s *testShard, broker Broker, cfg Config) *Server {
 
 // deployment is a server with a gate, one shard with the part orders, and a client.
 type deployment struct {
+	withoutQueue atomic.Bool
+
 	*Server
 	t     testing.TB
 	nats  *server.Server
@@ -104,6 +98,13 @@ type deployment struct {
 func newDeployment(t testing.TB, s *testShard) *deployment {
 	d := &deployment{t: t, nats: startServer(t), shard: s}
 	broker := brokerOf(t, d.nats)
+	sendQueue := broker.SendQueue
+	broker.SendQueue = func() (SendQueue, error) {
+		if d.withoutQueue.Load() {
+			return nil, server.ErrServerNotRunning
+		}
+		return sendQueue()
+	}
 	d.gate = gate.New(gate.Config{
 		Background: t.Context(), Server: func() *server.Server { return d.nats }, Token: broker.Token, Wire: broker.Wire,
 		Closed: func() bool { return t.Context().Err() != nil }, Log: slog.New(slog.DiscardHandler),
@@ -314,11 +315,11 @@ func TestServerRedials(t *testing.T) {
 
 func TestServerWithoutSendQueueReceivesNoPublishes(t *testing.T) {
 	d := newRunningDeployment(t)
-	must.NoError(t, d.js.DeleteStream(t.Context(), senderStream))
+	d.withoutQueue.Store(true)
 	must.NoError(t, d.nc.PublishRequest("orders.a", "inbox", nil))
 	must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
 	d.wantNoResponders("orders.a")
-	addSenderStream(t, d.nats)
+	d.withoutQueue.Store(false)
 	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.hasInterest("orders.a") })
 	d.wantAck("orders.a", 2)
 }

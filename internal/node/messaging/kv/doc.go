@@ -21,10 +21,14 @@
 // # Storage
 //
 // In every region, the stream KV_conf mirrors the local copy of the bucket's log, such as KV1=conf@us-east. A mirror
-// keeps the sequences of its source, so a revision is an offset. Each region thus stores a bucket twice, and a put is
-// readable some milliseconds after its acknowledgement. One stream cannot serve as both: clients expect the name
+// keeps the sequences of its source, so a revision is an offset. Each region thus stores a bucket twice. One stream cannot serve as both: clients expect the name
 // KV_conf and the subjects $KV.conf.>, but a replica has its origin in its name and a secret subject. Stream infos hide
 // that KV_conf is a mirror, because clients would otherwise send puts under the log's name.
+//
+// A key's value is read from the log, which reports its damage. The mirror serves watchers, lists of keys and older
+// revisions, each only after every copy has caught up with the log and been compared with it (package tenants). A mirror
+// that differs is rebuilt. So is a single copy after an unclean shutdown, because it is not synced. Gets continue
+// meanwhile, and running watchers resume within 10 s.
 //
 // The log keeps only the newest revisions of each key, so it has no seals. It has no other retention, because a rebuilt
 // region would miss keys that rarely change.
@@ -42,7 +46,7 @@
 //
 // The new home starts a new log as a copy at the same offsets (move.go). Continuing the old log could give one offset
 // two entries after a partition. Writing each key again would change all revisions, and send every key to every
-// watcher. After the move, each region rebuilds KV_conf, which serves no reads until it is complete. Watchers notice
+// watcher. After the move, each region rebuilds KV_conf, which cannot be watched until it is complete. Watchers notice
 // that their consumer is gone, and resume within 10 s. A move is refused while the new home's link is paused or halted.
 //
 // If the old home is lost, an operator declares that, and the new home skips geo.GrowthBound. An automatic move would

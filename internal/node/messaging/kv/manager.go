@@ -21,7 +21,11 @@ import (
 	"geomq/mirror"
 )
 
-const reconcileInterval = time.Second
+const (
+	reconcileInterval = time.Second
+	// buildTimeout is how long one round waits for a mirror to catch up, before it turns to the other buckets.
+	buildTimeout = 5 * time.Second
+)
 
 // Deps are the dependencies of a Manager.
 type Deps struct {
@@ -59,6 +63,7 @@ type Manager struct {
 	forwarder *forwarder
 	cleaned   map[geo.Bucket]uint64  // owned by Run: the definition number whose previous logs have been removed
 	checked   map[geo.Bucket]checked // owned by Run
+	survived  map[geo.Bucket]bool    // owned by Run: the mirror is unaffected by how the node last stopped
 
 	mu       sync.Mutex // guards problems
 	problems map[geo.Bucket]string
@@ -66,7 +71,10 @@ type Manager struct {
 
 // New returns a Manager. The broker must be running.
 func New(deps Deps) *Manager {
-	mgr := &Manager{Deps: deps, changed: sys.NewSignal(), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{}, problems: map[geo.Bucket]string{}}
+	mgr := &Manager{
+		Deps: deps, changed: sys.NewSignal(), cleaned: map[geo.Bucket]uint64{}, checked: map[geo.Bucket]checked{},
+		survived: map[geo.Bucket]bool{}, problems: map[geo.Bucket]string{},
+	}
 	mgr.forwarder = &forwarder{manager: mgr, slots: make(chan struct{}, maxInFlight), subs: map[geo.Bucket]*nats.Subscription{}, last: map[string]chan struct{}{}}
 	return mgr
 }
@@ -134,6 +142,12 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 		return mgr.release(ctx, d)
 	}
 	mgr.Broker.ClientStreams().Reserve([]geo.Topic{d.Bucket.Topic()})
+	if err := mgr.Broker.Buckets().Serve(d.Bucket); err != nil {
+		return err
+	}
+	if err := mgr.rebuildIfDamaged(ctx, d); err != nil { // on every node, because each checks its own copy
+		return err
+	}
 	if err := mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region); err != nil {
 		return mgr.unlessSlave(err)
 	}
@@ -153,7 +167,7 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 	if err != nil {
 		return err
 	}
-	if err := mgr.Broker.Buckets().Open(ctx, d.Log()); err != nil || mgr.cleaned[d.Bucket] == d.Number {
+	if err := mgr.build(ctx, d); err != nil || mgr.cleaned[d.Bucket] == d.Number {
 		return err
 	}
 	err = mgr.removeOldLogs(ctx, d, func(geo.CommitLog) bool { return true })
@@ -174,7 +188,10 @@ func (mgr *Manager) ready(ctx context.Context, d Definition, log *logs.Log) bool
 	if err != nil || extent.Last < d.minOffset() {
 		return false
 	}
-	return log.IsOrigin() || mgr.lost(d.Home) || caughtUp(log, extent)
+	if log.IsOrigin() {
+		return log.Opened() // until then, its recovery may be fetching keys from other regions
+	}
+	return mgr.lost(d.Home) || caughtUp(log, extent)
 }
 
 // caughtUp reports whether a replica with that extent has everything that its link's source has.

@@ -62,3 +62,38 @@ func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, 
 	})
 	return nil
 }
+
+// build creates a bucket's mirror unless it exists, and waits briefly until it has caught up.
+func (mgr *Manager) build(ctx context.Context, d Definition) error {
+	ctx, cancel := context.WithTimeout(ctx, buildTimeout)
+	defer cancel()
+	err := mgr.Broker.Buckets().Open(ctx, d.Log())
+	if errors.Is(err, context.DeadlineExceeded) {
+		return errors.New("it cannot be watched or listed until it has caught up with its log")
+	}
+	return err
+}
+
+// rebuildIfDamaged replaces a bucket's mirror if this node's copy differs from the log, or was not synced when the node crashed.
+func (mgr *Manager) rebuildIfDamaged(ctx context.Context, d Definition) error {
+	buckets := mgr.Broker.Buckets()
+	if damage := buckets.Damage(d.Bucket); damage != nil {
+		rebuilt, err := buckets.Rebuild(ctx, d.Bucket)
+		if rebuilt {
+			text := fmt.Sprintf("bucket %s is being rebuilt in %s, because its copy on %s %v", d.Bucket, mgr.Config.Region, mgr.Config.Node, damage)
+			mgr.Log.Warn(text)
+			mgr.Events.Record(control.Record{Kind: control.LogRepaired, Key: string(control.LogRepaired) + "/" + mgr.Config.Node + "/" + d.Bucket.Stream(), Log: d.Log().Stream(), Text: text})
+		}
+		return err
+	}
+	if mgr.survived[d.Bucket] || mgr.DataDir.Marker.Previous().Clean {
+		return nil
+	}
+	state, err := buckets.State(ctx, d.Bucket)
+	if err == nil && state.Log != "" && !state.Synced && state.Created.Before(mgr.Started) {
+		mgr.Log.Info("rebuilding a bucket from its log after an unclean shutdown", "bucket", d.Bucket)
+		_, err = buckets.Rebuild(ctx, d.Bucket)
+	}
+	mgr.survived[d.Bucket] = err == nil
+	return err
+}
