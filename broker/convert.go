@@ -87,7 +87,6 @@ func (h *conversionHost) serverConfig(ctx context.Context) embedded.Config {
 	c.LeafListen = ""
 	c.Recovered = nil
 	c.Leading = nil
-	c.LeadingConsumer = nil
 	c.Before = func(opts *server.Options) error {
 		opts.JetStream = h.withJetStream
 		if b.logins != nil {

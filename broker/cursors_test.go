@@ -165,7 +165,7 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 	leader := r.brokers[1]
 	await(t, func() bool {
 		_, serves := leader.consumers.Cursors().Count(orders)
-		if !serves && !leader.api.Leads(orders.Stream()) {
+		if !serves && !leader.store.Leads(orders) {
 			_ = leader.TakeLead(deadline(t), orders) // it is retried
 		}
 		return serves

@@ -3,6 +3,8 @@ package broker
 import (
 	"testing"
 
+	"geomq/geo/entry"
+
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
@@ -51,7 +53,7 @@ func TestTeamFetchesOnlyForOwnGroups(t *testing.T) {
 			t.Errorf("wrong interest reported for %s", m.Reply)
 		}
 		const ack = "$JS.ACK.ORDERS@us-east.billing.1.1.1.0.0"
-		sender.SendMsg(m.Reply, &nats.Msg{Subject: "orders.created.1", Reply: ack, Data: []byte("x"), Header: nats.Header{"total": {"5", "6"}}})
+		sender.Send(m.Reply, "orders.created.1", ack, entry.Block(nats.Header{"total": {"5", "6"}}), []byte("x"))
 		got, err := inbox.NextMsg(testkit.RequestTimeout)
 		if err != nil || got.Subject != "orders.created.1" || got.Reply != ack || string(got.Data) != "x" || len(got.Header["total"]) != 2 {
 			t.Errorf("%+v, %v", got, err)

@@ -20,6 +20,7 @@ import (
 	"geomq/geo"
 	"geomq/internal/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // openClusterWithOrders starts a cluster whose brokers have all opened the log orders.
@@ -228,5 +229,30 @@ func TestConcurrentHandOversEnd(t *testing.T) {
 		if ctx.Err() != nil {
 			t.Fatal("a handover ended only with its context")
 		}
+	}
+}
+
+func TestHandOverMovesTheLeadersOfClientsStreams(t *testing.T) {
+	t.Parallel()
+	brokers := openCluster(t)
+	js := must.Get(testkit.JetStream(connect(t, brokers[0])))(t)
+	stream := must.Get(js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "OWN", Replicas: 3}))(t)
+	consumer := must.Get(stream.CreateConsumer(deadline(t), jetstream.ConsumerConfig{Durable: "billing"}))(t)
+	for i, b := range brokers {
+		successor := brokers[(i+1)%len(brokers)].Name()
+		testkit.Await(t, time.Minute, func(ctx context.Context) error {
+			if err := b.HandOver(ctx, func(broker string) bool { return broker == successor }, func(int, int) {}); err != nil {
+				return err
+			}
+			streamInfo, streamErr := stream.Info(ctx)
+			consumerInfo, consumerErr := consumer.Info(ctx)
+			if err := errors.Join(streamErr, consumerErr); err != nil {
+				return err
+			}
+			if leaders := []string{streamInfo.Cluster.Leader, consumerInfo.Cluster.Leader}; slices.Contains(leaders, b.Name()) || slices.Contains(leaders, "") {
+				return fmt.Errorf("after the handover of %s, the leaders are %q", b.Name(), leaders)
+			}
+			return nil
+		})
 	}
 }

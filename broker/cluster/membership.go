@@ -241,7 +241,7 @@ func (m Membership) shrinkBuckets(ctx context.Context, removed jsapi.Member) err
 // Replicas returns the configured number of a stream's copies, which may exceed the number of members. It is 0 if the
 // stream does not exist.
 func (m Membership) Replicas(ctx context.Context, stream string) (int, error) {
-	info, err := m.api.Current(ctx, stream)
+	info, err := m.api.StreamInfo(ctx, stream)
 	if err != nil {
 		return 0, jsapi.IgnoreNoStream(err)
 	}

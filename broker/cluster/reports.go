@@ -110,13 +110,6 @@ func (r *Reports) latest() []message {
 	return slices.Collect(maps.Values(r.last))
 }
 
-// AllReported reports whether each broker of a cluster of that size has been seen since this one started.
-func (r *Reports) AllReported(brokers int) bool {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return len(r.last) >= brokers-1
-}
-
 // refresh reports whether a report need not be decoded, because it is this broker's or repeats the sender's last one.
 func (r *Reports) refresh(body []byte) bool {
 	r.mu.Lock()

@@ -131,7 +131,7 @@ func (m *Manager) CheckReplicas(ctx context.Context, id geo.CommitLog, cfg *serv
 // identify reports to a stream that sources a part which incarnation of the part it reads. If the stream expects an earlier one, it is
 // refused, and then starts over.
 func (m *Manager) identify(ctx context.Context, id geo.CommitLog, r *Request, header nats.Header) error {
-	info, err := m.api.Seen(ctx, id.Stream())
+	info, err := m.api.StreamInfo(ctx, id.Stream())
 	if err != nil {
 		return err
 	}

@@ -135,7 +135,7 @@ func (r *Reader) ask(ctx context.Context, q query) (result, error) {
 
 // findLeader also distinguishes a part that does not exist from one whose broker is restarting.
 func (r *Reader) findLeader(ctx context.Context, id geo.CommitLog) (string, error) {
-	info, err := r.api.Current(ctx, id.Stream())
+	info, err := r.api.StreamInfo(ctx, id.Stream())
 	if err != nil || info.Cluster == nil {
 		return "", err
 	}

@@ -264,7 +264,7 @@ func (s *durables) canDeliver(ctx context.Context, g *group.Definition, part geo
 	if startOn(g, part, "").Since != 0 { // the origin did not report the start
 		return false
 	}
-	info, err := s.api.Current(ctx, part.Stream())
+	info, err := s.api.StreamInfo(ctx, part.Stream())
 	return err == nil && geo.Offset(info.State.LastSeq) >= progress[at].Done.Floor()
 }
 

@@ -92,7 +92,7 @@ func (s *streamAPI) streamInfo(ctx context.Context, stream *Stream, asSums bool,
 		if i > 0 {
 			return nil
 		}
-		first, err := s.api.Current(ctx, parts[0].Stream())
+		first, err := s.api.StreamInfo(ctx, parts[0].Stream())
 		if err == nil {
 			total.Created = first.Created
 			total.Config.Replicas = first.Config.Replicas

@@ -60,8 +60,6 @@ type Config struct {
 	// Leading, if set, is called when a server of a cluster has been elected leader of a stream in any account,
 	// before it accepts publishes.
 	Leading func(s *server.Server, account, stream string)
-	// LeadingConsumer is like Leading for a durable consumer, and is called before that delivers.
-	LeadingConsumer func(s *server.Server, account, stream, consumer string)
 }
 
 // Clustered reports whether the server is part of a cluster.

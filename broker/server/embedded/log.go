@@ -54,9 +54,6 @@ const recoveredNotice = "Took %s to start JetStream"
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
 
-// consumerLeaderNotice is logged by the new leader of a durable consumer before it starts that. No lock of the consumer is held.
-const consumerLeaderNotice = "JetStream cluster new consumer leader for '%s > %s > %s'"
-
 // sequenceMismatch detects a write error that a restart alone does not repair: a Raft log has a gap that does not follow
 // the end of this server's copy.
 func sequenceMismatch(format string, args []any) (id streamID, found bool) {
@@ -81,8 +78,6 @@ type serverLog struct {
 	recovered func()
 	// leading is called at leaderNotice.
 	leading func(account, stream string)
-	// leadingConsumer is called at consumerLeaderNotice.
-	leadingConsumer func(account, stream, consumer string)
 	// syncer records the server's failed syncs.
 	syncer *datadir.Syncer
 
@@ -102,9 +97,6 @@ func (l *serverLog) Noticef(format string, args ...any) {
 	}
 	if format == leaderNotice && l.leading != nil {
 		l.leading(fmt.Sprint(args[0]), fmt.Sprint(args[1]))
-	}
-	if format == consumerLeaderNotice && l.leadingConsumer != nil {
-		l.leadingConsumer(fmt.Sprint(args[0]), fmt.Sprint(args[1]), fmt.Sprint(args[2]))
 	}
 }
 

@@ -4,11 +4,9 @@ import (
 	"fmt"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/private"
-	"geomq/geo/entry"
 )
 
 // Sender delivers messages to clients as JetStream does: under their original subject, with a reply subject that
@@ -31,15 +29,6 @@ func (s *Sender) Connections(inbox string) []uint64 { return s.listeners.Connect
 // Send delivers a message to the subscribers of inbox.
 func (s *Sender) Send(inbox, subject, reply string, header, body []byte) {
 	s.queue.Send(inbox, subject, reply, header, body)
-}
-
-// SendMsg is Send for a message of nats.go.
-func (s *Sender) SendMsg(inbox string, m *nats.Msg) {
-	var header []byte
-	if len(m.Header) > 0 {
-		header = entry.Block(m.Header)
-	}
-	s.Send(inbox, m.Subject, m.Reply, header, m.Data)
 }
 
 // NewSender returns a Sender in the logs' account. Messages of different Senders may overtake each other.

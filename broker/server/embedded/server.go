@@ -378,9 +378,6 @@ func (e *Server) launch(ctx context.Context) error {
 	if e.cfg.Leading != nil {
 		log.leading = func(account, stream string) { e.cfg.Leading(s, account, stream) }
 	}
-	if e.cfg.LeadingConsumer != nil {
-		log.leadingConsumer = func(account, stream, consumer string) { e.cfg.LeadingConsumer(s, account, stream, consumer) }
-	}
 	s.SetLoggerV2(log, false, false, false)
 	sender, err := NewSender(s)
 	if err != nil {

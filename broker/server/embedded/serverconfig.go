@@ -14,9 +14,6 @@ import (
 // maxControlLine fits a producer's longest subject plus an ingest prefix and a batch reply subject.
 const maxControlLine = 64 << 10
 
-// Overhead is the maximum size of a message's subject and ack subject, which do not count against max_payload.
-const Overhead = maxControlLine + 512
-
 // unlimitedStore replaces the server's default limit, 75 % of the space that was free at its start. The node's disk
 // thresholds apply instead. The disk's size would not do: a disk can be enlarged, and may compress its files.
 const unlimitedStore = 1 << 60

@@ -34,7 +34,6 @@ const firstReadTimeout = Timeout / 20
 
 // JetStream API error codes that geomq handles.
 const (
-	CodeNoPeers          = 10005 // too few brokers for the requested replicas
 	CodeConsumerNotFound = 10014
 	CodeNoMessage        = 10037
 	codeCreateFailed     = 10049
@@ -42,8 +41,6 @@ const (
 	codeNameInUse        = 10058
 	CodeSubjectOverlap   = 10065
 	CodeWrongLast        = 10071
-	codeOffline          = 10118
-	CodePerSubjectFull   = 10077 // also used for any other storage failure
 )
 
 // Config describes a Client.

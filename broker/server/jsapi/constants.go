@@ -21,10 +21,9 @@ const (
 
 	// StartTimeout limits operations that may wait for a cluster to start.
 	StartTimeout = 60 * time.Second
-	// ConsumerExpires is the inactivity threshold of the consumer that reads a journal.
-	ConsumerExpires = 10 * time.Minute
 )
 
+// Earlier releases stored geomq's own data in these streams, and backups keep their names.
 const (
 	// CursorsStream holds the state of the cursors of all consumer groups in a region.
 	CursorsStream = "GEOMQ-CURSORS"
@@ -33,11 +32,3 @@ const (
 	// SealsPrefix starts the name of every stream that holds the seals of one log.
 	SealsPrefix = SharedSeals + "-"
 )
-
-// StateReplicas returns the number of copies of a stream that all logs share. A region's control log has as many.
-func StateReplicas(brokers int) int {
-	if brokers >= 5 {
-		return 5
-	}
-	return min(max(brokers, 1), 3)
-}

@@ -1,7 +1,6 @@
-// Package jsapi is the JetStream API client for an embedded server. On a standalone server it reads stores directly
-// through package private where possible.
+// Package jsapi is the JetStream API client for an embedded server. It also describes logs, as the streams that clients see.
 //
-//	info, err := api.Seen(ctx, "ORDERS@us-east")
+//	info, err := api.StreamInfo(ctx, "ORDERS@us-east")
 //	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) { ... }
 //
 // # Rules

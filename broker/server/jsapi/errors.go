@@ -6,7 +6,6 @@ import (
 	"net"
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
@@ -55,19 +54,6 @@ func (e *FencedError) Error() string {
 
 // Is matches ErrFenced.
 func (e *FencedError) Is(target error) bool { return target == ErrFenced }
-
-func Shortened(b []byte) []byte { return b[:min(len(b), 200)] }
-
-// Refusal converts the server's rejection of the entry at offset.
-func Refusal(stream string, offset geo.Offset, e *server.ApiError) error {
-	if e.ErrCode != CodeWrongLast {
-		return fmt.Errorf("%w: offset %d: %s (%d)", ErrRefused, offset, e.Description, e.ErrCode)
-	}
-	var last uint64
-	// The end appears only in the description. The error is valid without it.
-	_, _ = fmt.Sscanf(e.Description, "wrong last sequence: %d", &last)
-	return &FencedError{Stream: stream, Offset: offset, Last: geo.Offset(last)}
-}
 
 func Overlap(stream string, subjects any) error {
 	return &ConflictError{Stream: stream, Differences: []string{

@@ -1,9 +1,6 @@
 package jsapi
 
 import (
-	"context"
-	"errors"
-
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/geo"
@@ -12,32 +9,6 @@ import (
 // MaxListedGaps is the most deleted sequences that JetStream's API may be asked to list. The server allocates eight
 // bytes for each, and a restored log may have a billion.
 const MaxListedGaps = 2_000_000
-
-// ErrTooManyGaps means that another broker leads the stream, and that it has more than MaxListedGaps deleted sequences.
-var ErrTooManyGaps = errors.New("too many deleted sequences to list")
-
-// Gaps returns the sequences without a message between a stream's first and last one, as its leader has them.
-func (c *Client) Gaps(ctx context.Context, info *server.StreamInfo) (geo.Ranges, error) {
-	stream := info.Config.Name
-	if ctx.Err() == nil && c.Leads(stream) {
-		if store, err := c.LocalStore(stream); err == nil {
-			_, gaps, err := StoredOffsets(store)
-			return gaps, err
-		}
-	}
-	if info.State.NumDeleted > MaxListedGaps {
-		return nil, ErrTooManyGaps
-	}
-	var response server.JSApiStreamInfoResponse
-	if err := c.Call(ctx, "STREAM.INFO."+stream, server.JSApiStreamInfoRequest{DeletedDetails: true}, &response); err != nil {
-		return nil, err
-	}
-	var gaps geo.Ranges
-	for _, sequence := range response.State.Deleted {
-		gaps = appendSequence(gaps, sequence)
-	}
-	return geo.Union(gaps), nil
-}
 
 // StoredOffsets returns the range of a store's messages, and the gaps in it. Unlike StreamStore.State, its cost does
 // not depend on the size of a gap.
