@@ -18,8 +18,8 @@ import (
 // broadcastWindow is the number of bytes between two flow-control markers of a Broadcaster.
 const broadcastWindow = 1 << 20
 
-// errNotLeader means that another broker leads the stream, or has led it in the meantime.
-var errNotLeader = errors.New("this broker does not lead the stream")
+// errNotLeader means that another broker leads the log, or has led it in the meantime.
+var errNotLeader = errors.New("this broker does not lead the log")
 
 // Broadcaster publishes the entries of one CommitLog to core NATS subscribers. It is not safe for concurrent use.
 //
@@ -44,7 +44,7 @@ type Broadcaster struct {
 	header, subject []byte // reused buffers
 }
 
-// NewBroadcaster returns a Broadcaster for a CommitLog whose stream this broker leads. With teamsOnly it leaves out the
+// NewBroadcaster returns a Broadcaster for a CommitLog that this broker leads. With teamsOnly it leaves out the
 // subscribers in the logs' own account. The caller must close it.
 func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster, err error) {
 	c := &Broadcaster{broker: b, id: id, stream: id.Stream(), teamsOnly: teamsOnly}
@@ -68,7 +68,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	return c, nil
 }
 
-// Term is the Raft term in which this broker leads the stream, or 0 for a stream with one copy.
+// Term is the Raft term in which this broker leads the log, or 0 for a log with one copy.
 func (c *Broadcaster) Term() uint64 { return c.term }
 
 func (c *Broadcaster) leaderTerm() (uint64, error) {

@@ -311,8 +311,8 @@ func (b *Broker) Memory() *membudget.Budget { return b.cfg.Memory }
 // MaxPayload returns the maximum message size in bytes.
 func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }
 
-// Stored returns the number of bytes that count against Config.MaxStore: this server's copies of all streams,
-// including those of clients and teams.
+// Stored returns the number of bytes that count against Config.MaxStore: this broker's copies of all logs, before
+// compression, and of the streams of clients and teams.
 func (b *Broker) Stored() (uint64, error) {
 	stored, err := embedded.Stored(b.server())
 	return stored + b.store.Stored(), err

@@ -29,7 +29,7 @@ import (
 func (b *Broker) openGate(ctx context.Context) {
 	cfg := gate.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Server: b.server, Shut: b.cfg.Shut, Protected: b.cfg.Protected, SystemAccount: access.SystemAccount, Permit: b.cfg.Permit,
-		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
+		Token: b.token,
 		Wire:  b.engine.Wire, Closed: b.engine.Closed, Log: b.cfg.Log,
 	}
 	cfg.Clustered = b.cfg.clustered()

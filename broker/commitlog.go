@@ -78,7 +78,7 @@ func (l *CommitLog) end(ctx context.Context) (geo.Offset, error) {
 	return have.Last, err
 }
 
-// Leader returns the name of the server that leads the stream, or "" if there is none.
+// Leader returns the name of the broker that leads the log, or "" if there is none.
 func (l *CommitLog) Leader(ctx context.Context) (string, error) {
 	info, err := l.info(ctx)
 	if err != nil {
@@ -87,7 +87,7 @@ func (l *CommitLog) Leader(ctx context.Context) (string, error) {
 	return cluster.Leader(info, l.broker.cfg.Name), nil
 }
 
-// Created returns the creation time of the stream, which distinguishes it from an earlier stream of the same name.
+// Created returns the creation time of the log, which distinguishes it from an earlier one of the same name.
 func (l *CommitLog) Created(ctx context.Context) (time.Time, error) {
 	info, err := l.info(ctx)
 	if err != nil {
@@ -96,7 +96,7 @@ func (l *CommitLog) Created(ctx context.Context) (time.Time, error) {
 	return info.Created, nil
 }
 
-// LedFor returns how long the current leader has led the stream, by that broker's clock. For a single copy it is
+// LedFor returns how long the current leader has led the log, by that broker's clock. For a single copy it is
 // unbounded.
 func (l *CommitLog) LedFor(ctx context.Context) (time.Duration, error) {
 	info, err := l.info(ctx)

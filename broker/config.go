@@ -108,7 +108,7 @@ type Config struct {
 	IsGroup   func(stream, name string) bool
 	// Catalog provides the virtual streams; nil: there are none.
 	Catalog virtual.Catalog
-	// Secret is the input from which passwords and ingest subjects are derived. It is the same on all servers in all
+	// Secret is the input from which passwords and the subjects of queues are derived. It is the same on all servers in all
 	// regions.
 	Secret []byte
 	// Keys are the secrets with which other nodes may connect. This node presents the first. Broker.SetKeys rotates

@@ -1,46 +1,40 @@
-// Package broker runs an embedded NATS server with JetStream, standalone or as a member of a region's cluster, and
-// presents its logs as CommitLogs. Of other regions it knows only how their entries are stored.
+// Package broker runs one broker of a region: the storage of its logs, and an embedded NATS server for its clients. It is standalone or a
+// member of the region's cluster. Of other regions it knows only how their entries are stored.
 //
 // # Structure
 //
-// A Broker starts the server and opens logs. The packages below this directory do the work, and document their own
-// guarantees. Broker.Gate, Broker.Teams and similar methods return them. A CommitLog embeds the per-log components, which compose.go wires up.
+// A Broker converts the data of earlier releases, starts the storage and the server, and opens logs as CommitLogs. The packages below
+// this directory do the work, and document their own guarantees. Broker.Store, Broker.Gate and similar methods return them.
+//
+// Package logstore stores logs, seals, journals and cursors. JetStream has only clients' own streams, the mirrors of buckets, and one
+// empty stream for each broker, whose queue carries its deliveries.
 //
 // # Guarantees
 //
 // Two mechanisms control publishing. The gate (Config.Shut, Broker.Block, Broker.Gate) blocks client publishes to topics, from
-// the moment a server starts. The fence (CommitLog.Fence) removes the topics from the stream and returns its exact end.
+// the moment a server starts. The fence (CommitLog.Fence) removes the topics from a log's definition and returns its exact end.
 // While an origin is fenced, an Appender can restore entries that it has lost and create holes (Appender.Skip).
-// Restored entries are stored in a different format. Their offsets are durably recorded in the stream's metadata before
-// the first one is written, and readers rely only on that record. Holes survive a killed process. A power failure may
-// undo holes at the end of a log, as it may lose entries; call Skip again.
 //
-// Clients without credentials may publish, subscribe, read every stream and create consumers. They cannot modify
-// geomq's streams or write to a replica. They may not publish to geomq's subjects, and cannot make JetStream do so
-// through a reply or deliver subject, because those subjects contain a token. The token is derived from Config.Secret
-// or generated for an Appender, and is never revealed to clients.
+// Clients without credentials may publish, subscribe, read every log and create consumers. They cannot modify logs, and no subject
+// leads to a replica or a fenced origin. They may not publish to geomq's subjects. The subjects of a queue contain a token that is
+// derived from Config.Secret, and is removed from infos; see package gate.
 //
 // # Accounts and users
 //
-// Account APP holds the streams. Its users are "client", for connections without credentials, and "geomq", the agent.
-// Account LINK carries inter-region traffic as core NATS messages, so remote agents never access a stream and clients
-// never see links. SYS is the system account. Passwords are derived from Config.Secret. Config.Users lists other
-// users.
-//
-// # Flow control and memory
-//
-// A Reader requests at most its window, and an Appender blocks while its window is in flight. Neither buffers more than
-// that, regardless of lag, and both reuse their buffers.
+// Account APP holds the logs. Its users are "client", for connections without credentials, and "geomq", the agent.
+// Account LINK carries inter-region traffic as core NATS messages, so remote agents never access a log and clients
+// never see links. SYS is the system account, which also carries the replication between the region's brokers. Passwords are derived
+// from Config.Secret. Config.Users lists other users.
 //
 // # Concurrency
 //
-// Broker, CommitLog and Appender are safe for concurrent use. Calls of OnApplied are serialized and must not block. A
-// Reader belongs to one goroutine, except for Close. A slow Reader or Appender does not block others.
+// Broker, CommitLog and Appender are safe for concurrent use, and work at any broker of a cluster. A Reader belongs to one goroutine,
+// except for Close. It buffers at most its window, regardless of lag. A slow Reader or Appender does not block others.
 //
 // # Failure
 //
-// Readers and Appenders do not reconnect. One that loses its connection, leader or ordering fails, and the
-// caller opens a new one from the last entry returned or from the replica's Extent. Packages storage and jsapi have
+// A Reader or Appender fails when its broker restarts or its log is removed, and an Appender also when the outcome of a write is
+// unknown. The caller opens a new one from the last entry returned or from the log's Extent. Packages logstore, logreader and jsapi have
 // the sentinel errors. If a server fails to start, the error contains its last logged error.
 //
 // # Testing

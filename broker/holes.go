@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 
-	"geomq/broker/log/logstore"
 	"geomq/geo"
 )
 
@@ -26,14 +25,4 @@ func (h holeReasons) Explained(ctx context.Context, id geo.CommitLog) (geo.Range
 	return store.Holes()
 }
 
-func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
-	h.b.Suspect(id, offset)
-}
-
-// Suspect has the entries around an offset of this broker's copy checked and repaired.
-func (b *Broker) Suspect(id geo.CommitLog, offset geo.Offset) {
-	b.store.Suspect(id)
-}
-
-// Store returns the storage of the logs.
-func (b *Broker) Store() *logstore.Store { return b.store }
+func (h holeReasons) Suspect(id geo.CommitLog, _ geo.Offset) { h.b.store.Suspect(id) }

@@ -220,7 +220,6 @@ func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *Com
 	}
 	group := workedOn(t, origin, far)
 	before, copied := extentOf(t, origin), extentOf(t, replica)
-	copied.Last, copied.Entries = copied.Last+2, copied.Entries+2 // appended by sendRawRequests
 	t.Run("administrative requests", func(t *testing.T) { checkAdminRequestsRefused(t, nc, "$JS.us-east.API.") })
 	t.Run("streams at the region", func(t *testing.T) { logsAreUntouched(t, far) })
 	t.Run("streams at the leaf node", func(t *testing.T) { mirrorsAtALeaf(t, b, leaf) })
@@ -328,7 +327,8 @@ func sendRawRequests(t *testing.T, b *Broker, group, more string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(line, token) {
+		// The server announces each subscription to which a leaf node may publish. Package gate describes what the token allows.
+		if strings.Contains(line, token) && !strings.HasPrefix(line, "LS") {
 			t.Errorf("a token leaked to a leaf node: %s", line)
 		}
 		reported = strings.Contains(line, `"name":"`+queue.ID.Stream())

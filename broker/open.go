@@ -149,8 +149,8 @@ func initial(want server.StreamConfig) server.StreamConfig {
 	return want
 }
 
-// Lookup returns a CommitLog of this cluster. The error is ErrNoLog if it does not exist, or a *ConflictError if the
-// stream of that name is not a log.
+// Lookup returns a CommitLog of this cluster. The error is ErrNoLog if it does not exist, or a *ConflictError if its
+// definition has no role.
 func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, error) {
 	info, err := b.info(ctx, id)
 	if err != nil {
@@ -198,7 +198,7 @@ func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo
 	return info, nil
 }
 
-// lookupError converts the error of a failed stream info request.
+// lookupError converts the error of a failed request for a log's info.
 func lookupError(id geo.CommitLog, err error) error {
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoLog, id)
@@ -206,8 +206,8 @@ func lookupError(id geo.CommitLog, err error) error {
 	return fmt.Errorf("look up %s: %w", id, err)
 }
 
-// token returns the secret part of a stream's ingest subject.
-func (b *Broker) token(stream string) string { return access.Token(b.cfg.Secret, stream) }
+// token returns the secret part of the subjects for a purpose.
+func (b *Broker) token(purpose string) string { return access.Token(b.cfg.Secret, purpose) }
 
 // journalReserve is the part of max_payload that a record leaves free for the headers with which 0.5.0 restores it.
 const journalReserve = 256

@@ -104,3 +104,6 @@ func (r reservation) Covers(last geo.Offset) bool { return r.reserved(r.id, last
 type ceiling func() geo.Offset
 
 func (c ceiling) Covers(last geo.Offset) bool { return last <= c() }
+
+// Store returns the storage of the logs.
+func (b *Broker) Store() *logstore.Store { return b.store }

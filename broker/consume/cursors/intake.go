@@ -215,8 +215,8 @@ func (q *intake) take(spare []input) ([]input, []*consumer) {
 	return inputs, timers
 }
 
-// hasOtherSubscriber reports whether an input has also reached an observer of acknowledgements, or a JetStream consumer that awaits
-// its import. It discounts the subscriptions that match any name.
+// hasOtherSubscriber reports whether an input has also reached an observer of acknowledgements. It discounts the
+// subscriptions that match any name.
 func (q *intake) hasOtherSubscriber(in *input) bool {
 	unnamed := strings.Replace(in.subject, q.stream+"."+in.consumer, q.stream+"."+q.id, 1)
 	return q.host.Subscribers(in.subject) > q.host.Subscribers(unnamed)

@@ -13,7 +13,7 @@ import (
 // its name and acknowledge each entry.
 type ConsumerConfig struct {
 	Name string
-	// Topic filters the log. It may exceed the log's topics, because a cursor delivers no fillers.
+	// Topic filters the log. It may exceed the log's topics.
 	Topic geo.Topic
 	// Topics replaces Topic if it is not empty.
 	Topics geo.Topics

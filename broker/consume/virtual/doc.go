@@ -141,14 +141,9 @@
 //
 // # Publishing
 //
-// A hook in each part's inbound queue removes an expected stream that is the log's name, or replaces the headers with
-// ones that the server must refuse. If the expected stream was the log's name or an alias, the acknowledgement has that
-// name. The hook keeps no state, so a change of leader cannot leave any behind. Relaying publishes would pass every
-// message through the broker twice. A condition that was checked against the replicas would hold only until two regions
-// write within the replication lag.
-//
-// A broker installs the hook when its node opens or takes over the log. If a rebuilt copy becomes the leader before
-// that, it refuses the log's name, and checks conditions against its own part.
+// The leader of a part calls Server.CheckPublish for each message with expectations. An expected stream that is the log's name or an
+// alias is accepted, and the acknowledgement then has that name. A condition that depends on other parts is refused. If it were checked
+// against the replicas, it would hold only until two regions write within the replication lag.
 //
 // # Special names
 //

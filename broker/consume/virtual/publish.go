@@ -13,7 +13,7 @@ import (
 // CheckPublish decides on a message with Nats-Expected headers that is about to be stored in one of this region's parts.
 // header returns a header's value. It does not block.
 //
-// The server compares these headers with the part alone. A condition that would then appear to hold for the whole log is
+// The part's leader compares these headers with the part alone. A condition that would then appear to hold for the whole log is
 // refused, unless the producer has named the part.
 func (s *Server) CheckPublish(part geo.CommitLog, subject string, header func(name string) string) publish.Verdict {
 	name := header(server.JSExpectedStream)

@@ -16,13 +16,13 @@
 // tracked per queue, so a retry without a key may be stored twice.
 //
 // The mapped subjects contain a secret token that depends on the number of queues and on the key, so a broker with an
-// outdated mapping reaches no queue instead of the wrong one. A client that traces its own message learns the token,
-// and can then make JetStream publish into the wrong queue.
+// outdated mapping reaches no queue instead of the wrong one. A leaf node, or a client that traces its own message, learns the
+// token, and can then make JetStream publish into the wrong queue.
 //
 // # Routing by header
 //
 // Mappings can select a queue only by subject. If a log's key is a header, each broker maps its clients' publishes to a
-// router, which republishes them unchanged to the key's queue. The queue's stream acknowledges to the producer. The
+// router, which republishes them unchanged to the key's queue. The queue acknowledges to the producer. The
 // router replies only if the queue is closed, so a message lost with it was never acknowledged. The header's name is
 // case-sensitive. Messages without it are distributed by their Nats-Msg-Id, if they have one, so that retries are
 // deduplicated.

@@ -31,8 +31,7 @@ type Store interface {
 	// Subjects is like Read, but does not read headers and bodies.
 	Subjects(r geo.Range, yield func(geo.Offset, string) bool) error
 	// ReadBatch fills b with the entries at and after from, until they have maxBytes, and reports the holes that it passes. It is much
-	// cheaper than Read for a reader of all entries. After an error, b has what preceded it. The error wraps entry.ErrStored for a
-	// message that no link has written to a replica.
+	// cheaper than Read for a reader of all entries. After an error, b has what preceded it.
 	ReadBatch(from geo.Offset, maxBytes int, b *Batch) error
 	// Holes returns the offsets of the extent that are known to have no entry. A corrupt entry is found only by reading it.
 	Holes() (geo.Ranges, error)
@@ -72,6 +71,6 @@ type Form int
 const (
 	// Canonical is the message as its producer has sent it.
 	Canonical Form = iota
-	// Escaped is the message as clients read it from a part. If it was replicated, it has the headers of entry.Entry.Stored.
+	// Escaped is the message as clients read it from a part. In a replica, it has the headers of entry.Entry.Stored.
 	Escaped
 )

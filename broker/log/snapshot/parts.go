@@ -18,7 +18,7 @@ import (
 	"geomq/geo/saved"
 )
 
-// isPart reports whether a stream belongs in the storage engine.
+// isPart reports whether a stream is one of those that package logstore stores.
 func (a *Archives) isPart(team, name string) bool {
 	return team == "" && logstore.IsOwn(name)
 }

@@ -75,7 +75,7 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 	return jsapi.Retry(ctx, func() error { return a.api(s.Team).UpdateStream(ctx, cfg) })
 }
 
-// Remove deletes a stream, if it exists.
+// Remove deletes a client's stream, if it exists.
 func (a *Archives) Remove(ctx context.Context, s saved.Stream) error {
 	if !a.hasTeam(s.Team) {
 		return nil

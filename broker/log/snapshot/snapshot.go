@@ -11,7 +11,7 @@
 // the deployment's secret, so they are omitted, and derived again when it is opened. An origin is restored fenced, so that
 // recovery runs before producers write to it.
 //
-// The storage engine's logs, seals and journals appear as the streams in which earlier releases stored them, and cursors as
+// Logs, seals and journals appear as the streams in which earlier releases stored them, and cursors as
 // JetStream consumers. Damage in a log or view appears as a gap without a recorded reason, which a check of the backup reports.
 // Elsewhere a gap needs no reason, so damage makes the export fail.
 //

@@ -24,7 +24,7 @@ const unsyncedAge = 10 * time.Minute
 
 // Resync ensures, after a failed sync, that everything that can be read in a data directory is on the disk.
 func Resync(data string) error {
-	// Block files come first. They have hard links elsewhere, and evicting a link would discard their cached content.
+	// Block files come first. They may have hard links elsewhere, and evicting a link would discard their cached content.
 	done := map[string]bool{}
 	for _, store := range allStores(data) {
 		if err := resyncTree(data, filepath.Join(string(store), "msgs"), done); err != nil {

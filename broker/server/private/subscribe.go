@@ -21,5 +21,3 @@ func Subscribe(account *server.Account, subject string, handler func(subject, re
 }
 
 func bytesOf(s string) []byte { return unsafe.Slice(unsafe.StringData(s), len(s)) }
-
-func stringOf(b []byte) string { return unsafe.String(unsafe.SliceData(b), len(b)) }

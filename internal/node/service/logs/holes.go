@@ -63,8 +63,8 @@ func (h holeReasons) Explained(ctx context.Context, _ geo.CommitLog) (geo.Ranges
 	return h.log.Explained(ctx, extent.Epochs)
 }
 
-func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
-	h.log.Store.Broker.Suspect(id, offset)
+func (h holeReasons) Suspect(id geo.CommitLog, _ geo.Offset) {
+	h.log.Store.Broker.Store().Suspect(id)
 }
 
 // EraseDeleted removes entries whose deletion was recorded but interrupted by a crash.
