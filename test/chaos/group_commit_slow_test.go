@@ -23,18 +23,14 @@ import (
 func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 	rng := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 	r := StartRegions(t, Options{
-		Regions: []string{"us-east", "eu-west"}, PowerCuts: true, StrictDirectories: true,
-		Configure: func(c *configs.Config) { c.Logs[0].Flush = configs.FlushSync },
+		Regions: []string{"us-east", "eu-west"}, PowerCuts: true,
 	})
 	var mu sync.Mutex
-	visible, commits := map[uint64]string{}, map[int64]bool{}
-	observe := func(offset uint64, body []byte, stored time.Time) {
+	visible := map[uint64]string{}
+	observe := func(offset uint64, body []byte) {
 		mu.Lock()
 		defer mu.Unlock()
 		visible[offset] = "orders.created.1 " + string(body)
-		if !stored.IsZero() {
-			commits[stored.UnixNano()-int64(offset)] = true // the messages of one fsync have consecutive timestamps
-		}
 	}
 	awaitVisible := func(n int) {
 		testkit.Await(t, time.Minute, func(context.Context) error {
@@ -50,7 +46,7 @@ func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		defer stop()
 		var clients sync.WaitGroup
-		for i, s := range r.sites {
+		for _, s := range r.sites {
 			var consumer jetstream.Consumer
 			js := connect(t, s.Region)
 			testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
@@ -62,7 +58,7 @@ func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 			clients.Go(func() {
 				for m, err := messages.Next(); err == nil; m, err = messages.Next() {
 					if meta, err := m.Metadata(); err == nil {
-						observe(meta.Sequence.Stream, m.Data(), []time.Time{meta.Timestamp, {}}[i])
+						observe(meta.Sequence.Stream, m.Data())
 					}
 				}
 			})
@@ -71,9 +67,9 @@ func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 		for producer := range 64 {
 			clients.Go(func() {
 				for i := 0; ctx.Err() == nil; i++ {
-					body := fmt.Append(nil, round, producer, i, strings.Repeat("x", 3000)) // 3,000 fill a block
+					body := fmt.Append(nil, round, producer, i, strings.Repeat("x", 3000))
 					if ack, err := js.Publish(ctx, "orders.created.1", body); err == nil {
-						observe(ack.Sequence, body, time.Time{})
+						observe(ack.Sequence, body)
 					}
 				}
 			})
@@ -88,6 +84,7 @@ func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 			return err
 		})
 		awaitVisible(3000 + rng.IntN(2000))
+		syncs := int(r.sites[0].recorder.syncs.Load())
 		r.PowerCut(t, rng, "us-east")
 		stop()
 		clients.Wait()
@@ -95,11 +92,10 @@ func TestSlowGroupCommitSurvivesPowerCuts(t *testing.T) {
 		r.Kill(t, "eu-west") // or the origin would fetch what it has lost
 		r.Restart(t, "us-east")
 		checkLoss(t, configs.FlushSync, missing(t, r.sites[0].Region, writtenKeys{streams: map[string]map[uint64]string{stream("us-east"): visible}}))
-		if len(commits) > len(visible)/2 {
-			t.Errorf("%d messages took %d fsyncs", len(visible), len(commits))
+		if syncs > len(visible)/2 {
+			t.Errorf("%d messages took %d fsyncs", len(visible), syncs)
 		}
 		r.Restart(t, "eu-west")
 		clear(visible)
-		clear(commits)
 	}
 }

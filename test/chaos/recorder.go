@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -39,6 +40,7 @@ type recorder struct {
 	shadow string // directory of the hard links, named by inode
 	group  sync.WaitGroup
 	stop   chan struct{}
+	syncs  atomic.Int64 // of all files
 
 	mu     sync.Mutex // guards the fields below, and the inodes. A sync waits for it, so a scan holds it for one inode at a time.
 	root   *inode
@@ -227,6 +229,7 @@ func (r *recorder) noteSync(descriptor string, now time.Time) {
 	if r.ended || !isWithin(path, r.data) {
 		return
 	}
+	r.syncs.Add(1)
 	n, err := r.track(descriptor, filepath.Base(path), now)
 	if err != nil {
 		r.fail(err)

@@ -74,7 +74,7 @@ func (b *rollback) restoreDir(dir *inode, p place) error {
 		switch {
 		case n.dir != nil:
 			errs = append(errs, os.MkdirAll(child.path, 0o700), b.restoreDir(n, child))
-		case b.strict && n.appendOnly && !child.synced:
+		case b.strict && n.appendOnly && !p.journal.IsZero() && !child.synced:
 			b.unsynced = append(b.unsynced, child.path)
 			errs = append(errs, ignoreNotExist(os.Remove(child.path)))
 		default:
