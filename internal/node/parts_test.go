@@ -345,3 +345,54 @@ func TestShardWithoutItsFilesIsFetchedAgain(t *testing.T) {
 		})
 	}
 }
+
+// restartWithoutWAL restarts a single broker as if its WAL had been destroyed, which makes all its parts unclean.
+func (w *deployment) restartWithoutWAL(name geo.Region) {
+	w.t.Helper()
+	w.stop(name)
+	wal := filepath.Join(logstore.Dir(w.cfgs[name].Data), "local", "wal")
+	must.NoError(w.t, os.RemoveAll(wal))
+	must.NoError(w.t, os.Mkdir(wal, 0o700))
+	w.up(name)
+}
+
+func (w *deployment) awaitRecovered(name geo.Region, id geo.CommitLog) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		if w.storage(name).Unclean(id) {
+			return fmt.Errorf("%s is unclean in %s", id, name)
+		}
+		return nil
+	})
+}
+
+// The WAL has lost the removal of an entry, but not the record of its deletion, so the link will not repeat it.
+func TestUncleanReplicaRepeatsItsDeletions(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 20))
+	deleted := w.held("eu-west")[6:7]
+	w.mustDelete(one(7))
+	w.awaitDeletions("eu-west", 1)
+	must.NoError(t, w.storage("eu-west").Restore(t.Context(), orders, deleted))
+	w.awaitPresent("eu-west", orders, "1…20")
+	w.restartWithoutWAL("eu-west")
+	w.awaitPresent("eu-west", orders, "1…6, 8…20")
+	w.awaitRecovered("eu-west", orders)
+	w.awaitRecovered("eu-west", logs.DeletionsPart)
+}
+
+// Readers may have seen offsets that the WAL has lost, although the view is synced and the node was stopped cleanly.
+func TestUncleanViewSkipsOffsets(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, enableView, "us-east")
+	w.publishRange("us-east", "orders.created.1", 0, 2)
+	w.wantInView("us-east", "0 1 2")
+	w.restartWithoutWAL("us-east")
+	w.publishRange("us-east", "orders.created.1", 3, 3)
+	w.wantInView("us-east", "0 1 2 3")
+	if next := must.Get(w.readView("us-east", 4)[3].Metadata())(t).Sequence.Stream; next < 1_000_000 {
+		t.Errorf("the view continues at offset %d", next)
+	}
+	w.awaitRecovered("us-east", ordersView)
+}
