@@ -46,8 +46,8 @@ func TestOtherRegionsConfirmMessage(t *testing.T) {
 	parallel.RunInShort(t)
 	t.Parallel()
 	w := newDeployment(t, func(c *configs.Config) {
-		if c.Region == "ap-south" {
-			c.Logs[0].Flush = configs.FlushSync
+		if c.Region != "ap-south" {
+			c.Logs[0].Flush = configs.FlushAsync
 		}
 	}, "us-east", "eu-west", "ap-south")
 	js := w.client("us-east")
