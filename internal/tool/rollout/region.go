@@ -115,7 +115,7 @@ func (r *region) checkComplete() error {
 // region would then stay down, because a conversion needs all brokers.
 func (r *region) checkReplaceable() error {
 	for _, p := range r.pods {
-		// A broker exits or waits beside those of another generation, and an old one may reject the new configuration.
+		// A new broker waits beside those of another generation, and an old one may reject the new configuration.
 		expected := p.live() && p.Status.Phase == "Running" && (!r.incompatible(p) || !p.running())
 		if !p.ready() && !expected {
 			return fmt.Errorf("%s is not ready", p.Metadata.Name)
