@@ -150,7 +150,7 @@ func readStream(ctx context.Context, js jetstream.JetStream, name string) ([]mes
 	}
 	reader, err := s.OrderedConsumer(ctx, jetstream.OrderedConsumerConfig{})
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("create a consumer: %w", err)
 	}
 	deliveries, err := reader.Messages()
 	if err != nil {
@@ -161,7 +161,7 @@ func readStream(ctx context.Context, js jetstream.JetStream, name string) ([]mes
 	for {
 		m, err := deliveries.Next(jetstream.NextContext(ctx))
 		if err != nil {
-			return nil, err
+			return nil, fmt.Errorf("after %d of %d messages: %w", len(all), s.CachedInfo().State.Msgs, err)
 		}
 		meta, err := m.Metadata()
 		if err != nil {
