@@ -29,7 +29,7 @@ import (
 //     directory.
 //  3. When all brokers have done so, rename the file to "converted". From now on, the engine is authoritative.
 //  4. Remove the old streams: their files, or in a cluster first their assignments, for which JetStream has to run.
-//  5. Remove the placeholder and "converted". After a crash before that, the next start repeats step 4.
+//  5. Remove "converted". After a crash before that, the next start repeats step 4.
 const (
 	convertingFile = "converting"
 	convertedFile  = "converted"
@@ -37,9 +37,11 @@ const (
 
 func marker(data, name string) string { return filepath.Join(logstore.Dir(data), name) }
 
-// placeholder returns the directory of an account that does not exist. 0.5.0 accepts any data directory without a stream's directory,
-// so the placeholder has one until the broker has created its own.
-func placeholder(data string) string { return filepath.Join(data, "jetstream", "CONVERTED") }
+// placeholder returns the directory of a stream in an account that does not exist. 0.5.0 accepts any data directory without a stream's
+// directory, and would begin its logs again at offset 1. Every data directory of this release therefore has the placeholder.
+func placeholder(data string) string {
+	return filepath.Join(data, "jetstream", "GEOMQ-FORMAT", "streams", "GEOMQ-FORMAT-6")
+}
 
 func exists(path string) bool {
 	_, err := os.Lstat(path)
@@ -132,8 +134,9 @@ func OldBytes(data string) (size int64) {
 }
 
 func createPlaceholder(data string) error {
-	account := placeholder(data)
-	for _, dir := range []string{account, filepath.Join(account, "streams"), filepath.Join(account, "streams", "CONVERTED")} {
+	streams := filepath.Dir(placeholder(data))
+	account := filepath.Dir(streams)
+	for _, dir := range []string{filepath.Dir(account), account, streams, placeholder(data)} {
 		if err := sys.MkdirDurably(dir); err != nil {
 			return err
 		}
@@ -171,9 +174,12 @@ func RemoveFiles(data string) error {
 // spareOf returns the copy of a stream's configuration that a standalone broker has kept.
 func spareOf(data, stream string) string { return filepath.Join(data, "stream-configurations", stream) }
 
-// Finish completes the conversion of a data directory, if there was one. Call it once JetStream responds and has a stream of the
-// broker, and before producers are admitted: a cluster's JetStream still has the old streams, and they capture the topics.
+// Finish creates the placeholder, and completes the conversion of a data directory if there was one. Call it at each start once the
+// broker has joined its cluster, and before producers are admitted: a cluster's JetStream still has the old streams, and they capture the topics.
 func Finish(ctx context.Context, data string, api *jsapi.Client) error {
+	if err := createPlaceholder(data); err != nil {
+		return err
+	}
 	if !exists(marker(data, convertedFile)) {
 		return nil
 	}
@@ -183,7 +189,7 @@ func Finish(ctx context.Context, data string, api *jsapi.Client) error {
 	if err := RemoveFiles(data); err != nil {
 		return err
 	}
-	if err := errors.Join(os.RemoveAll(placeholder(data)), os.RemoveAll(marker(data, settledFile))); err != nil {
+	if err := os.RemoveAll(marker(data, settledFile)); err != nil {
 		return err
 	}
 	if err := os.Remove(marker(data, convertedFile)); err != nil {

@@ -113,3 +113,16 @@ func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
 		t.Error("the damage was not reported")
 	}
 }
+
+// 0.5.0 checks the topology only of a directory that has a JetStream stream.
+func TestSlowPreviousReleaseRefusesDirectoryWithoutClientStreams(t *testing.T) {
+	t.Parallel()
+	d := unpackFixture(t, "e6413840-single-stopped")
+	n := d.nodesOf(east)[0]
+	must.NoError(t, os.RemoveAll(d.dataOf(n)))
+	d.launch(n, d.binary)
+	d.awaitOutput(n, "node is up")
+	n.process.Interrupt()
+	d.launch(n, testkit.Released(t, testkit.PreviousRelease))
+	d.awaitOutput(n, "was left untouched")
+}

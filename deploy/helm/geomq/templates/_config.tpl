@@ -110,7 +110,7 @@ Logs are left out: a checksum cannot distinguish a new log, which is reloaded, f
 {{- range $number := untilStep 1 (int .here.brokers | add1 | int) 1 }}
 {{- $c := include "geomq.file" (dict "root" $.root "region" $.region "number" $number "here" $.here) | fromYaml }}
 {{- $sync := false }}
-{{- range $c.logs }}{{ $sync = or $sync (eq (toString .flush | trim | lower) "sync") }}{{ end }}
+{{- range $c.logs }}{{ $sync = or $sync (ne (toString .flush | trim | lower) "async") }}{{ end }}
 {{- $noScrub := regexMatch "^[0.]+[^0-9]*$" (toString ($c.scrub).rate) }}
 {{- range $section, $keys := dict "broker" (list "open_wait") "link" (list "credit" "frame" "compression" "host_congestion" "via") "own" (list "max_bytes") }}
 {{- range $keys }}{{ $_ := unset (get $c $section | default dict) . }}{{ end }}
