@@ -85,6 +85,9 @@ func (v *Inventory) CommitLogs(ctx context.Context) ([]Held, error) {
 	if !v.api.Standalone {
 		return v.queryLeaders(ctx)
 	}
+	if err := v.store.Behind(); err != nil { // a store that is not running would list no logs
+		return nil, fmt.Errorf("list the logs of %s: %w", v.api.Cluster, err)
+	}
 	var held []Held
 	for _, id := range v.store.Names() {
 		info, err := v.store.Info(ctx, id)
