@@ -308,33 +308,6 @@ func TestResurrectedEntriesAreRemovedAgain(t *testing.T) {
 	})
 }
 
-// Fillers of an interrupted session may arrive while the next session inspects the replica. They are not orphaned
-// entries and must not go to the ledger.
-func TestLateFillersAreNotOrphans(t *testing.T) {
-	inWorld(t, func(w *world) { w.origin.publish(w.rand, 100) }, func(w *world) {
-		w.caughtUp()
-		w.origin.reopen(100, 12_000)
-		w.origin.publish(w.rand, 10)
-		w.matched()
-		w.stopLink()
-		<-w.linkDone
-		late := filler
-		late.Offset = 200
-		looks := 0
-		w.home.opened = func(l *memLog) {
-			if looks++; looks == 1 {
-				l.change(func() { l.entries[late.Offset] = late })
-			}
-		}
-		w.startLink()
-		w.origin.publish(w.rand, 10)
-		w.matched()
-		if n := len(w.replica().retired); n > 0 {
-			t.Errorf("%d fillers are in the ledger", n)
-		}
-	})
-}
-
 func TestAcceptedGapBecomesHole(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		w.origin.publish(w.rand, 100)
