@@ -33,6 +33,7 @@ var layers = []struct{ name, dirs, imports string }{
 
 // exceptions lists the imports that the layers do not allow.
 var exceptions = []string{
+	"broker/store/storetest imports internal/testkit/must",         // only tests use it
 	"broker/upgrade/patches imports mirror",                        // earlier releases stored its frames
 	"internal/node/service/peers imports internal/admin/apiclient", // it connects features to other nodes
 	"internal/node/messaging/rocketmq imports client",              // it is a client of the broker
