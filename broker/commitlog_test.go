@@ -188,19 +188,6 @@ func TestOpenOriginUpdatesSettings(t *testing.T) {
 	}
 }
 
-func refusedFor(t *testing.T, err error, reasons []string) {
-	t.Helper()
-	var conflict *jsapi.ConflictError
-	if !errors.As(err, &conflict) || conflict.Stream != orders.Stream() || len(conflict.Differences) != len(reasons) {
-		t.Fatalf("got %v", err)
-	}
-	for _, reason := range reasons {
-		if !strings.Contains(err.Error(), reason) {
-			t.Errorf("%q doesn't name %q", err, reason)
-		}
-	}
-}
-
 func TestReplicasAreNotAdopted(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)

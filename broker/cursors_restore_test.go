@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
 
@@ -14,7 +13,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/server/jsapi"
-	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -42,14 +40,6 @@ func (r *groupRegion) reopen(n int, node *testNode) (cfgs []Config) {
 		return err
 	})
 	return cfgs
-}
-
-func (r *groupRegion) checkOpen(last geo.Offset, open ...geo.Offset) {
-	r.t.Helper()
-	state := must.Get(r.log.SnapshotConsumer(deadline(r.t), billing.Name))(r.t)
-	if state.Last != last || !slices.Equal(state.Pending.Offsets(), open) {
-		r.t.Errorf("the state is %+v, want the offsets %v of %d pending", state, open, last)
-	}
 }
 
 // rawMember reads a consumer on ORDERS with core NATS.

@@ -211,13 +211,6 @@ func (o *partOracle) compareInfos() {
 	o.compareStates()
 }
 
-// asClientsSeeIt applies the intended differences to JetStream's own info of a part.
-func asClientsSeeIt(own, got *server.StreamInfo) {
-	own.Config.AllowDirect = true
-	own.Config.Subjects = got.Config.Subjects // they are redacted
-	own.TimeStamp = got.TimeStamp
-}
-
 func TestPartAnswersMatchJetStream(t *testing.T) {
 	t.Parallel()
 	for _, role := range []string{"origin", "replica"} {

@@ -2,7 +2,6 @@ package broker
 
 import (
 	"errors"
-	"os"
 	"path/filepath"
 	"testing"
 
@@ -11,15 +10,6 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/geo"
 )
-
-func removalJournal(t *testing.T, b *Broker) *logstore.Journal {
-	t.Helper()
-	j, err := b.OpenJournal(deadline(t), "DELETIONS-"+orders.Stream())
-	if err != nil {
-		t.Fatal(err)
-	}
-	return j
-}
 
 // The replica is recreated right after each of twenty removals, at a different first offset, and then the server
 // restarts.
@@ -55,15 +45,6 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 	l = openReplica(t, openBroker(t, cfg), 1)
 	sameExtent(t, l, first, first+4, 5)
 	sameEntries(t, readTo(t, l, first, first+4), makeEntries(first, first+4))
-}
-
-// removeMeta deletes the configuration, as the server does first when it deletes a stream. The server does not load
-// such a stream, but a new one of the same name finds its entries.
-func removeMeta(t *testing.T, b *Broker) {
-	t.Helper()
-	if err := os.Remove(filepath.Join(datadir.Stream(b.cfg.Data, orders.Stream()), "meta.inf")); err != nil {
-		t.Fatal(err)
-	}
 }
 
 func TestRemoveRejectsOrigin(t *testing.T) {

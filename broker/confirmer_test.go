@@ -44,7 +44,7 @@ func TestLeaderThatHasNotOpenedALogUsesItsConfirmer(t *testing.T) {
 	await(t, func() bool {
 		ack, err := js.Publish(deadline(t), "orders.a", nil)
 		if err == nil {
-			t.Fatalf("the leader has acknowledged %+v: check leaderNotice", ack)
+			t.Fatalf("the leader has acknowledged %+v", ack)
 		}
 		_, refused := errors.AsType[*jetstream.APIError](err)
 		return refused
