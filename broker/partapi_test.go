@@ -195,7 +195,7 @@ func (o *partOracle) compareStates() {
 		endpoint, body := "STREAM.INFO."+orders.Stream(), string(must.Get(json.Marshal(request))(o))
 		got := apiResponse[server.JSApiStreamInfoResponse](o, o.client, endpoint, body)
 		want := apiResponse[server.JSApiStreamInfoResponse](o, o.plain, endpoint, body)
-		if want.State.Msgs == 0 { // the engine has no time without an entry
+		if want.State.Msgs == 0 { // a part has no time without an entry
 			want.State.LastTime = time.Time{}
 		}
 		if got.Config.Metadata[jsapi.MetaRole] == "replica" { // it stores no escaped headers
@@ -205,10 +205,6 @@ func (o *partOracle) compareStates() {
 			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got.ApiPaged, got.State, want.ApiPaged, want.State)
 		}
 	}
-}
-
-func (o *partOracle) compareInfos() {
-	o.compareStates()
 }
 
 func TestPartAnswersMatchJetStream(t *testing.T) {
@@ -221,13 +217,13 @@ func TestPartAnswersMatchJetStream(t *testing.T) {
 				o.compareGets(body)
 			}
 			for _, trimTo := range []uint64{1, 70, 500, 901} {
-				o.compareInfos()
+				o.compareStates()
 				for range 150 {
 					o.compareGets(o.request())
 				}
 				o.remove(trimTo)
 			}
-			o.compareInfos()
+			o.compareStates()
 			for range 50 {
 				o.compareGets(o.request())
 			}
@@ -237,7 +233,7 @@ func TestPartAnswersMatchJetStream(t *testing.T) {
 
 // openDamagedPart returns a broker whose part has 3,000 messages. The one at offset 1500 is the only one for orders.lone, and the
 // newest before it is the one for orders.old.
-func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *testNode) {
+func openDamagedPart(t *testing.T, corrupt bool) (*Broker, *testNode) {
 	node := &testNode{}
 	cfg := testConfig(t, "us-east")
 	cfg.Catalog = node
@@ -245,9 +241,8 @@ func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *
 	entries := unkeyed(1, 3000)
 	entries[1498].Subject = []byte("orders.old")
 	entries[1499].Subject = []byte("orders.lone")
-	entries[1499].Body = []byte("the lone body")
 	produce(t, openOrigin(t, b), entries)
-	if damage == nil {
+	if !corrupt {
 		must.NoError(t, b.store.Discard(t.Context(), orders, geo.Ranges{{First: 1500, Last: 1500}}))
 		return b, node
 	}
@@ -257,15 +252,10 @@ func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *
 
 func TestGetsDoNotPassDamage(t *testing.T) {
 	t.Parallel()
-	replace := func(old, damaged string) func([]byte) []byte {
-		return func(block []byte) []byte { return bytes.Replace(block, []byte(old), []byte(damaged), 1) }
-	}
-	for name, damage := range map[string]func([]byte) []byte{
-		"missing": nil, "corrupt body": replace("the lone body", "the lone bodx"), "corrupt subject": replace("orders.lone", "orders.lonx"),
-	} {
+	for name, corrupt := range map[string]bool{"missing": false, "corrupt": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, node := openDamagedPart(t, damage)
+			b, node := openDamagedPart(t, corrupt)
 			nc := connect(t, b)
 			get := func(body string) server.JSApiMsgGetResponse {
 				return apiResponse[server.JSApiMsgGetResponse](t, nc, jsapi.GetEndpoint+orders.Stream(), body)

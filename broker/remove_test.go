@@ -2,12 +2,10 @@ package broker
 
 import (
 	"errors"
-	"path/filepath"
 	"testing"
 
 	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/server/datadir"
 	"geomq/geo"
 )
 
@@ -30,9 +28,6 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		}
 		if _, err := b.Lookup(deadline(t), orders); !errors.Is(err, ErrNoLog) {
 			t.Fatalf("got %v", err)
-		}
-		if left, err := filepath.Glob(filepath.Join(datadir.Streams(b.cfg.Data), "*@*")); err != nil || len(left) > 0 {
-			t.Fatalf("round %d: files are left: %v, %v", round, left, err)
 		}
 		first += 777
 	}

@@ -207,6 +207,8 @@ func TestEveryFieldIsInTheReference(t *testing.T) {
 	delete(want, "logs[].confirm.lost_regions") // set by WithRegions
 	delete(want, "logs[].confirms_synced")      // set by logs[].flush
 	delete(want, "link.always_zstd")            // set by link.compression
+	delete(want, "logs[].uncompressed")
+	want["logs[].compress"] = true // its opposite
 	got := map[string]bool{}
 	for _, f := range Reference() {
 		got[f.Path] = true
@@ -304,6 +306,15 @@ func TestOnlyAnExplicitFlushSyncDemandsSyncedConfirmations(t *testing.T) {
 				t.Errorf("%+v from:\n%s", log, data)
 			}
 			data, _ = c.Marshal() // Parse fails after an error
+		}
+	}
+}
+
+func TestLogsAreCompressedByDefault(t *testing.T) {
+	for option, want := range map[string]bool{"": true, ", compress: true": true, ", compress: false": false} {
+		c := parsed(t, "region: us-east\ndata: /data\nlogs: [{name: ORDERS, topics: [orders.>]"+option+"}]\n")
+		if got := !c.Logs[0].Uncompressed; got != want {
+			t.Errorf("with %q, compressed is %t", option, got)
 		}
 	}
 }

@@ -8,8 +8,9 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"geomq/geo"
 	"pgregory.net/rapid"
+
+	"geomq/geo"
 )
 
 func TestBytesRoundTrip(t *testing.T) {
@@ -182,6 +183,7 @@ func drawLog(t *rapid.T, c *Config, letter string) Log {
 		}
 	}
 	l.Broadcast = rapid.Bool().Draw(t, "broadcast")
+	l.Uncompressed = rapid.Bool().Draw(t, "uncompressed")
 	if rapid.Bool().Draw(t, "aliases") {
 		l.Aliases = []Alias{{Name: "1" + letter}, {Name: rapid.StringMatching(`[2-9#:{é-]{1,5}`).Draw(t, "alias") + letter, Topics: l.Topics[:1]}}
 	}

@@ -44,22 +44,12 @@ func TestServerStoreLayout(t *testing.T) {
 	if _, err := StoreOf(s, server.DEFAULT_GLOBAL_ACCOUNT, "MISSING"); err == nil {
 		t.Error("there is a store of a stream that doesn't exist")
 	}
-	found, err := StreamOf(s, server.DEFAULT_GLOBAL_ACCOUNT, stream)
-	if err != nil {
-		t.Fatal(err)
-	}
 	ack, err := js.PublishMsg(t.Context(), &nats.Msg{Subject: "events.b", Header: nats.Header{"A": {"b"}}, Data: []byte("body")})
 	if err != nil || ack.Sequence != 1 {
 		t.Fatalf("the message got %+v, %v", ack, err)
 	}
 	if info := StoreInfo(store); info == nil || info.Config.Name != stream || info.State.LastSeq != 1 || info.State.Msgs != 1 {
 		t.Errorf("the stream looks like %+v: update stream.go", info)
-	}
-	if cfg, err := found.Config(); err != nil || cfg.Name != stream {
-		t.Errorf("the stream's configuration is %+v, %v: update stream.go", cfg, err)
-	}
-	if names, err := Names(s, server.DEFAULT_GLOBAL_ACCOUNT); err != nil || len(names) != 1 || names[0] != stream {
-		t.Errorf("the streams are %q, %v: update stream.go", names, err)
 	}
 	var loaded server.StoreMsg
 	if _, err := store.LoadMsg(1, &loaded); err != nil {

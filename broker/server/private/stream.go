@@ -9,8 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// ErrUnsupported means that the server's internals do not have the expected layout. Callers fall back to the public
-// API.
+// ErrUnsupported means that the server's internals do not have the expected layout.
 var ErrUnsupported = errors.New("unsupported nats-server version")
 
 // The server does not export its streams, so they are found by reflection, and every type is checked before use.
@@ -26,24 +25,6 @@ func StreamOf(s *server.Server, account, name string) (Stream, error) {
 	}
 	stream, err := lockedField(jetStream, "streams", name)
 	return Stream{stream}, err
-}
-
-// Names returns the streams of which the server has a copy.
-func Names(s *server.Server, account string) (names []string, err error) {
-	jetStream, err := jetStreamOf(s, account)
-	if err != nil {
-		return nil, err
-	}
-	mu, streams := lockOf(jetStream), field(jetStream.Elem(), "streams")
-	if mu == nil || streams.Kind() != reflect.Map {
-		return nil, fmt.Errorf("%w: %s has no lock or no streams", ErrUnsupported, jetStream.Type())
-	}
-	pollRLock(mu)
-	defer mu.RUnlock()
-	for _, name := range streams.MapKeys() {
-		names = append(names, name.String())
-	}
-	return names, nil
 }
 
 func jetStreamOf(s *server.Server, account string) (reflect.Value, error) {
@@ -65,18 +46,6 @@ func (s Stream) Store() (server.StreamStore, error) {
 		return nil, fmt.Errorf("%w: the store of a %s is a %s", ErrUnsupported, s.at.Type(), found.Type())
 	}
 	return store, nil
-}
-
-// Config returns the configuration in effect. The store's differs if an update could not be written.
-func (s Stream) Config() (server.StreamConfig, error) {
-	var mu *sync.RWMutex
-	var cfg *server.StreamConfig
-	if err := errors.Join(fieldPtr(s.at.Elem(), "cfgMu", &mu), fieldPtr(s.at.Elem(), "cfg", &cfg)); err != nil {
-		return server.StreamConfig{}, err
-	}
-	mu.RLock()
-	defer mu.RUnlock()
-	return *cfg, nil
 }
 
 // StoreOf returns a stream's store, from which consumers are also served. It reflects purges and deletions and verifies
