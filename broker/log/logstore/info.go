@@ -58,6 +58,7 @@ func (s *Store) infoOf(state *engine.State) (*server.StreamInfo, error) {
 	if state.Unclean && !state.Config.Replica {
 		info.Config.Metadata[logdef.DoubtKey] = "shard " + state.Shard
 	}
+	info.Cluster = &server.ClusterInfo{Leader: s.cfg.Name} // as a standalone nats-server answers; it names a region's master
 	if s.Clustered() {
 		info.Cluster = s.clusterInfoOf(state)
 	}
