@@ -32,7 +32,7 @@ const outdatedInterval = 10 * time.Second
 // Check implements server.Authentication.
 func (a *routeAuthenticator) Check(c server.ClientAuthentication) bool {
 	opts := c.GetOpts()
-	if opts.Username == wire.SecretUser {
+	if opts.Username == wire.SecretUser && a.cfg.SharingKey != nil {
 		if key := a.cfg.SharingKey(); key != nil {
 			private.SendError(c, a.cfg.peers().SecretReply(key, a.cfg.Shared))
 		}

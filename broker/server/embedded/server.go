@@ -358,7 +358,7 @@ func (e *Server) launch(ctx context.Context) error {
 	// expects a PONG at that point, and fails to connect.
 	opts.DisableShortFirstPing = true
 	e.cfg.secure(opts)
-	if e.cfg.SharingKey != nil {
+	if e.cfg.Clustered() {
 		opts.CustomRouterAuthentication = &routeAuthenticator{cfg: e.cfg}
 	}
 	if err := e.cfg.Before(opts); err != nil {
