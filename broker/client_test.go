@@ -156,8 +156,8 @@ func TestOrdinaryClientsReadEverything(t *testing.T) {
 	for range js.Streams() {
 		lists++
 	}
-	if names != 3 || lists != 3 { // with the stream for deliveries
-		t.Errorf("%d names and %d infos of streams, want 3", names, lists)
+	if names != 2 || lists != 2 {
+		t.Errorf("%d names and %d infos of streams, want 2", names, lists)
 	}
 	if _, err := js.StreamInfo("NONE"); !errors.Is(err, nats.ErrStreamNotFound) {
 		t.Errorf("got %v", err)

@@ -6,8 +6,7 @@
 // A Broker converts the data of earlier releases, starts the storage and the server, and opens logs as CommitLogs. The packages below
 // this directory do the work, and document their own guarantees. Broker.Store, Broker.Gate and similar methods return them.
 //
-// Package logstore stores logs, seals, journals and cursors. JetStream has only clients' own streams, the mirrors of buckets, and one
-// empty stream for each broker, whose queue carries its deliveries.
+// Package logstore stores logs, seals, journals and cursors. JetStream has only clients' own streams and the mirrors of buckets.
 //
 // # Guarantees
 //

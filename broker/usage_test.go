@@ -61,13 +61,12 @@ func TestAccountInfoIncludesLogs(t *testing.T) {
 		r := openGroupRegion(t, clustered)
 		r.publish(1, 2, 3)
 		bytes := extentOf(t, r.log).Bytes * uint64(len(r.brokers))
-		streams := 1 + len(r.brokers) // each has one for its deliveries
 		for _, b := range r.brokers {
 			js := must.Get(testkit.JetStream(connect(t, b)))(t)
 			testkit.Await(t, time.Minute, func(ctx context.Context) error {
 				account, err := js.AccountInfo(ctx)
-				if err == nil && (account.Store != bytes || account.Streams != streams || account.Consumers != 1) {
-					err = fmt.Errorf("the account has %+v, want %d bytes, %d streams and one consumer", account.Tier, bytes, streams)
+				if err == nil && (account.Store != bytes || account.Streams != 1 || account.Consumers != 1) {
+					err = fmt.Errorf("the account has %+v, want %d bytes, one stream and one consumer", account.Tier, bytes)
 				}
 				return err
 			})
