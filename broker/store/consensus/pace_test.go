@@ -22,7 +22,6 @@ func (c *cluster) tickWithDelay(ticks, delay int) (led int) {
 	return led
 }
 
-
 func TestElectionTimeoutAdaptsToSlowMembers(t *testing.T) {
 	cl, a, b, c, _ := startCluster(t)
 	a.kill()
