@@ -3,7 +3,9 @@ package node_test
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"testing"
 
@@ -75,8 +77,20 @@ func TestBrokerIsNotReadyUntilItsCopiesHaveCaughtUp(t *testing.T) {
 			return err
 		})
 	}
+	address := testkit.FreePort(t)
+	w.cfgs[follower].Listen.Admin = address
 	w.start(follower)
-	testkit.Await(t, startTimeout, func(context.Context) error { return w.nodes[follower].Backend().Ready() })
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		answer, err := http.Get("http://" + address + "/readyz")
+		if err != nil {
+			return err
+		}
+		defer answer.Body.Close()
+		if answer.StatusCode != http.StatusOK {
+			return errors.New(answer.Status)
+		}
+		return nil
+	})
 	if own := must.Get(w.storage(follower).Copy(orders))(t).Range(); own.Last < messages {
 		t.Errorf("it is ready with offsets %s of %d", own, messages)
 	}
