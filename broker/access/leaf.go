@@ -9,7 +9,7 @@ import (
 // internalNamespaces are the second tokens of the brokers' subjects below "geomq.", except for confirm and fetch.
 var internalNamespaces = []string{
 	"ask", "batch", "consumers", "control", "echo", "handover", "heard", "hole", "inbox", "j", "judged", "later", "later-peer", "of", "order", "override", "protected", "q", "r", "raw", "read",
-	"recovered", "restored", "rocketmq", "seal", "sender", "store", "teams", "to", "virtual",
+	"recovered", "restored", "rocketmq", "seal", "store", "teams", "to", "virtual",
 }
 
 // ForLeaf adapts a client's permissions to a leaf node connection, so that it may publish to geomq.confirm.* and geomq.fetch.*.
