@@ -56,8 +56,8 @@ func TestSlowOriginWithEmptyDiskShowsProgressAndRedirectsProducers(t *testing.T)
 	}
 	w.holds("eu-west", orders.Stream(), messages)
 	for region := range w.nodes {
-		if got := w.log(region).Subjects; got != messages/2 {
-			t.Errorf("%s reports %d distinct subjects, not %d", region, got, messages/2)
+		if got := w.log(region).Subjects; got < 850 || got > 1150 { // it is an estimate
+			t.Errorf("%s reports %d distinct subjects, not about %d", region, got, messages/2)
 		}
 	}
 	gateways := map[string]string{"the node's gateway": w.cfgs["us-east"].Listen.Gateway, "a running gateway": w.startStandaloneGateway(t)}

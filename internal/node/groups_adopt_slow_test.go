@@ -17,8 +17,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/server/datadir"
-	"geomq/broker/server/jsapi"
+	"geomq/broker"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -259,11 +258,17 @@ func TestSlowAdoptedPositionSurvivesLossOfPositionsFile(t *testing.T) {
 	w.mustAdopt("us-east", api.AdoptGroupRequest{Name: "billing"})
 	w.stop("us-east")
 	data := w.cfgs["us-east"].Data
-	cursors := datadir.Stream(data, jsapi.CursorsStream)
-	must.Get(os.Stat(cursors))(t)
-	if err := errors.Join(os.RemoveAll(cursors), os.Remove(filepath.Join(data, groups.File))); err != nil {
-		t.Fatal(err)
-	}
+	stopped := must.Get(broker.Open(t.Context(), broker.Config{
+		Name: w.cfgs["us-east"].Node, Cluster: "us-east", Data: data, Listen: "127.0.0.1:0", Secret: []byte("secret"),
+	}))(t)
+	log := must.Get(stopped.Lookup(t.Context(), orders))(t)
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		_, err := log.Consumer(ctx, "billing")
+		return err
+	})
+	must.NoError(t, log.RemoveConsumer(t.Context(), "billing"))
+	must.NoError(t, stopped.Close())
+	must.NoError(t, os.Remove(filepath.Join(data, groups.File)))
 	w.start("us-east")
 	w.await("us-east")
 	w.receives("us-east", east, "billing", 2, 4, 6)

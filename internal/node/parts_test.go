@@ -366,14 +366,15 @@ func (w *deployment) awaitRecovered(name geo.Region, id geo.CommitLog) {
 	})
 }
 
-// The WAL has lost the removal of an entry, but not the record of its deletion, so the link will not repeat it.
+// The WAL has lost the removal of an entry, but not the record of its deletion. The origin is down, so no link repeats it.
 func TestUncleanReplicaRepeatsItsDeletions(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, nil, "us-east", "eu-west")
+	w := newDeployment(t, shortOpenWait, "eu-west", "us-east")
 	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 20))
 	deleted := w.held("eu-west")[6:7]
 	w.mustDelete(one(7))
 	w.awaitDeletions("eu-west", 1)
+	w.stop("us-east")
 	must.NoError(t, w.storage("eu-west").Restore(t.Context(), orders, deleted))
 	w.awaitPresent("eu-west", orders, "1…20")
 	w.restartWithoutWAL("eu-west")

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"net/netip"
 	"os"
 	"reflect"
@@ -95,6 +96,9 @@ func mutate(t *testing.T, in reflect.Value, path string) {
 	t.Helper()
 	name, rest, _ := strings.Cut(path, ".")
 	list := strings.HasSuffix(name, "[]")
+	if name == "compress" { // its field is negated
+		name = "uncompressed"
+	}
 	for _, f := range reflect.VisibleFields(in.Type()) {
 		if snake(strings.Replace(f.Name, "RocketMQ", "Rocketmq", 1)) != strings.TrimSuffix(name, "[]") {
 			continue
@@ -162,9 +166,14 @@ func TestNewLogWithDependenciesNeedsRestart(t *testing.T) {
 		"needs another log's topics": {configs.Log{Topics: []geo.Topic{"orders.>"}}, func(c *configs.Config) { c.Logs[0].Topics = []geo.Topic{"old.>"} }},
 	} {
 		running, file := example(), example()
+		for i := range file.Logs {
+			running.Logs[i].Flush = configs.FlushAsync
+			file.Logs[i].Flush = configs.FlushAsync
+		}
 		c.change(file)
 		c.log.Name = "MORE"
-		file.Logs = append(file.Logs, c.log, configs.Log{Name: "LAST", Topics: []geo.Topic{"last.>"}, Regions: []geo.Region{"us-east"}})
+		c.log.Flush = cmp.Or(c.log.Flush, configs.FlushAsync)
+		file.Logs = append(file.Logs, c.log, configs.Log{Name: "LAST", Flush: configs.FlushAsync, Topics: []geo.Topic{"last.>"}, Regions: []geo.Region{"us-east"}})
 		file.FillDefaults()
 		if problems := file.Validate(); len(problems) > 0 {
 			t.Fatal(name, problems)
