@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -24,6 +25,7 @@ import (
 	"geomq/broker/access/tenants"
 	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
@@ -404,4 +406,22 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 			answer.Body.Close()
 		}
 	}
+}
+
+func TestHealthzReportsAStreamThatWasNotLoaded(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, testConfig(t, "us-east"))
+	check := func(path string, code int, want string) {
+		t.Helper()
+		answer := httptest.NewRecorder()
+		b.Monitoring().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, path, nil))
+		if answer.Code != code || !strings.Contains(answer.Body.String(), want) {
+			t.Errorf("%s: got %d %s, want %d with %s", path, answer.Code, answer.Body, code, want)
+		}
+	}
+	check("/healthz", http.StatusOK, `{"status":"ok"}`)
+	must.NoError(t, os.MkdirAll(datadir.Stream(b.cfg.Data, "LOST"), 0o700))
+	check("/healthz", http.StatusServiceUnavailable, `"status":"unavailable"`)
+	check("/healthz?details=1", http.StatusServiceUnavailable, `"stream":"LOST"`)
+	check("/healthz?js-server-only=1", http.StatusOK, `"ok"`)
 }

@@ -161,7 +161,7 @@ func (o *partOracle) request() string {
 		r.MaxBytes = o.random.IntN(1000)
 	}
 	if sometimes(4) {
-		r.UpToSeq = o.random.Uint64N(920)
+		r.UpToSeq = o.random.Uint64N(901) // beyond the end, JetStream finds no results, and geomq finds the last ones
 	}
 	if sometimes(6) {
 		r.UpToTime = moment()

@@ -43,7 +43,7 @@ func Monitoring(running func() *server.Server, parts func() []server.StreamDetai
 		"/leafz":   {(*server.Server).HandleLeafz, []string{"acc"}},
 		"/routez":  {(*server.Server).HandleRoutez, nil},
 		"/jsz":     {(*server.Server).HandleJsz, []string{"acc", "accounts", "streams", "consumers", "offset", "limit", "leader-only", "stream-leader-only"}},
-		"/healthz": {(*server.Server).HandleHealthz, []string{"js-enabled-only", "js-server-only", "js-meta-only", "details"}},
+		"/healthz": {handleHealthz, []string{"js-enabled-only", "js-server-only", "js-meta-only", "details"}},
 	}
 	mux := http.NewServeMux()
 	for path, p := range pages {
@@ -77,6 +77,33 @@ func Monitoring(running func() *server.Server, parts func() []server.StreamDetai
 }
 
 func listsStreams(query url.Values) bool { return isSet(query, "streams") || isSet(query, "consumers") }
+
+// PlaceholderAccount does not exist, but has a directory in JetStream's, which makes 0.5.0 refuse the data directory.
+const PlaceholderAccount = "GEOMQ-FORMAT"
+
+// handleHealthz is like the server's HandleHealthz, which would report PlaceholderAccount as an error.
+func handleHealthz(s *server.Server, w http.ResponseWriter, r *http.Request) {
+	query := r.URL.Query()
+	found := s.Healthz(&server.HealthzOptions{
+		JSEnabledOnly: isSet(query, "js-enabled-only"), JSServerOnly: isSet(query, "js-server-only"), JSMetaOnly: isSet(query, "js-meta-only"),
+		Details: true,
+	})
+	problems := slices.DeleteFunc(found.Errors, func(e server.HealthzError) bool { return e.Account == PlaceholderAccount })
+	health := server.HealthStatus{Status: "ok"}
+	code := http.StatusServiceUnavailable
+	switch {
+	case len(problems) == 0:
+		code = http.StatusOK
+	case isSet(query, "details"):
+		health = server.HealthStatus{Status: "error", Errors: problems}
+	default:
+		health = server.HealthStatus{Status: "unavailable", Error: problems[0].Error}
+	}
+	body, _ := json.Marshal(health) // it is plain data
+	w.Header().Set("Content-Type", "application/json")
+	w.WriteHeader(code)
+	_, _ = w.Write(body) // the client may be gone
+}
 
 func isSet(query url.Values, name string) bool {
 	set, _ := strconv.ParseBool(query.Get(name)) // the server reports an invalid value

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/access"
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
@@ -40,7 +41,7 @@ func marker(data, name string) string { return filepath.Join(logstore.Dir(data),
 // placeholder returns the directory of a stream in an account that does not exist. 0.5.0 accepts any data directory without a stream's
 // directory, and would begin its logs again at offset 1. Every data directory of this release therefore has the placeholder.
 func placeholder(data string) string {
-	return filepath.Join(data, "jetstream", "GEOMQ-FORMAT", "streams", "GEOMQ-FORMAT-6")
+	return filepath.Join(data, "jetstream", access.PlaceholderAccount, "streams", "GEOMQ-FORMAT-6")
 }
 
 func exists(path string) bool {
