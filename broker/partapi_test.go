@@ -78,6 +78,9 @@ type partOracle struct {
 	times         []time.Time
 }
 
+// oracleSubjects is the number of distinct subjects that a partOracle publishes.
+const oracleSubjects = 7
+
 var oracleFilters = []string{"orders.a.0", "orders.b.1", "orders.rare", "orders.none", "orders.*.2", "orders.a.*", "orders.>", "*.*"}
 
 func newPartOracle(t *testing.T, replica bool) *partOracle {
@@ -200,6 +203,11 @@ func (o *partOracle) compareStates() {
 		}
 		if got.Config.Metadata[jsapi.MetaRole] == "replica" { // it stores no escaped headers
 			want.State.Bytes = got.State.Bytes
+		}
+		// A part counts a subject until the segment with its last entry is rewritten.
+		countsRemoved := got.State.NumSubjects > want.State.NumSubjects && got.State.NumSubjects <= oracleSubjects
+		if countsRemoved {
+			want.State.NumSubjects = got.State.NumSubjects
 		}
 		if !reflect.DeepEqual(got.State, want.State) || got.ApiPaged != want.ApiPaged {
 			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got.ApiPaged, got.State, want.ApiPaged, want.State)

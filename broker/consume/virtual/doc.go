@@ -19,7 +19,7 @@
 //
 // # Stream infos
 //
-// The info of a virtual stream has no cluster section, and its num_subjects is a lower bound. The metadata key
+// The info of a virtual stream has no cluster section, and its num_subjects is an estimate. The metadata key
 // _nats.geomq.virtual names the log, and geomq.unavailable names the parts that did not answer.
 //
 // In all regions, the info repeats these settings of the last create or update request, although they have no effect on

@@ -58,9 +58,10 @@ type Extent struct {
 	geo.Range
 	// Absent is the number of offsets in that range without an entry.
 	Absent uint64
-	// Entries, Bytes and Subjects count what is stored in that range.
+	// Entries and Bytes count what is stored in that range.
 	Entries, Bytes uint64
-	Subjects       int
+	// Subjects is an estimate of the distinct subjects, which may include those of removed entries.
+	Subjects int
 	// FirstTime and LastTime are when the entries at the ends of the range were stored.
 	FirstTime, LastTime time.Time
 }
