@@ -85,6 +85,9 @@ func (h *conversionHost) serverConfig(ctx context.Context) embedded.Config {
 	c.ClientAdvertise = ""
 	c.NoAdvertise = true
 	c.LeafListen = ""
+	// The broker has no store yet, and requests about logs must reach the old streams.
+	c.Parts = nil
+	c.Failing = nil
 	c.Recovered = nil
 	c.Leading = nil
 	c.Before = func(opts *server.Options) error {

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 	"geomq/internal/tool/lab"
 )
@@ -113,7 +114,9 @@ func stream(origin string) string { return Log + "@" + origin }
 func (w *Workload) Finish(t testing.TB, timeout time.Duration) {
 	t.Helper()
 	for _, p := range w.producer {
-		close(p.stop)
+		if !sys.IsClosed(p.stop) {
+			close(p.stop)
+		}
 	}
 	testkit.Await(t, timeout, func(ctx context.Context) error {
 		for region, p := range w.producer {
