@@ -183,11 +183,12 @@ func withBucket(t *testing.T, data string, use func(jetstream.KeyValue)) {
 	})
 }
 
+// awaitKeys reads the mirror, which a get does not.
 func awaitKeys(t *testing.T, kv jetstream.KeyValue) {
 	t.Helper()
 	for _, key := range bucketKeys {
 		testkit.Await(t, testkit.RequestTimeout, func(ctx context.Context) error {
-			_, err := kv.Get(ctx, key)
+			_, err := kv.History(ctx, key)
 			return err
 		})
 	}
