@@ -86,21 +86,29 @@ func TestBucketIsConsistentAcrossRegions(t *testing.T) {
 		t.Errorf("unsupported TTL: %v", err)
 	}
 	w.awaitValue(far, "color", "blue", 2)
-	if err := far.Delete(ctx, "color"); err != nil {
-		t.Fatal(err)
-	}
-	for _, want := range []string{"", "red 1 KeyValuePutOp", "blue 2 KeyValuePutOp", " 3 KeyValueDeleteOp"} {
+	watched := func(want string) {
+		t.Helper()
 		select {
 		case e := <-watch.Updates():
-			if got := ""; e != nil {
-				if got = fmt.Sprintf("%s %d %s", e.Value(), e.Revision(), e.Operation()); got != want {
-					t.Errorf("watched %q, not %q", got, want)
-				}
+			got := ""
+			if e != nil {
+				got = fmt.Sprintf("%s %d %s", e.Value(), e.Revision(), e.Operation())
+			}
+			if got != want {
+				t.Fatalf("watched %q, not %q", got, want)
 			}
 		case <-ctx.Done():
 			t.Fatalf("the watcher did not receive %q", want)
 		}
 	}
+	watched("")
+	watched("red 1 KeyValuePutOp")
+	watched("blue 2 KeyValuePutOp")
+	// A third revision removes the first from the history, so the watcher must have it before.
+	if err := far.Delete(ctx, "color"); err != nil {
+		t.Fatal(err)
+	}
+	watched(" 3 KeyValueDeleteOp")
 
 	w.stop("eu-west")
 	for i := range 5 { // more than the history keeps
