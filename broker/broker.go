@@ -66,6 +66,8 @@ type Broker struct {
 	virtual    *virtual.Server // set when the first server starts
 	hasVirtual atomic.Bool     // virtual has been set
 
+	deposed atomic.Bool // see SetDeposed
+
 	redirects tenants.Redirects // redirects for broadcast logs
 
 	// See runUntilClose.

@@ -47,6 +47,10 @@ func (b *Broker) Block(topics []geo.Topic) error {
 	return b.gate.Block(topics)
 }
 
+// SetDeposed says whether this broker has lost the lease of its region's master. Publishes that were accepted before Block, and have
+// waited for a stalled disk, then get no acknowledgement, because the next master does not have them.
+func (b *Broker) SetDeposed(deposed bool) { b.deposed.Store(deposed) }
+
 // OwnStreams lists the streams that clients, including teams, have created in this region.
 func (b *Broker) OwnStreams(ctx context.Context) ([]tenants.ClientStream, error) {
 	all, err := b.own.List(ctx)

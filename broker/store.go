@@ -67,6 +67,9 @@ func (p producers) Policy(id geo.CommitLog, replicated bool) (policy publish.Par
 	} else if cfg.Ceiling != nil && !replicated {
 		policy.Reservation = ceiling(cfg.Ceiling(id))
 	}
+	if !id.Control() {
+		policy.Deposed = p.b.deposed.Load
+	}
 	if id.Log.Internal() {
 		return policy
 	}

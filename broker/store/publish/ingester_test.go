@@ -363,6 +363,24 @@ func TestMessagesWaitInOrderForTheReservation(t *testing.T) {
 	f.wantStored("a", "b", "c", "d", "e")
 }
 
+// Publishes pile up while a master's disk is stalled, and are stored after its slave has taken over.
+func TestDeposedMasterAcknowledgesNothing(t *testing.T) {
+	f := newFixture(t, Config{})
+	deposed := false
+	f.configure(func(p *Part) { p.Deposed = func() bool { return deposed } })
+	f.publish("a")
+	f.wantReplies(ack(1))
+
+	f.publish("b")
+	deposed = true
+	f.wantReplies()
+	f.wantStored("a", "b")
+
+	deposed = false
+	f.publish("c")
+	f.wantReplies(ack(3))
+}
+
 func TestReservationTimeoutRefusesAllWaitingMessages(t *testing.T) {
 	f := newFixture(t, Config{})
 	f.configure(func(p *Part) { p.Reservation = new(reserved(1)) })

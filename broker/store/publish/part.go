@@ -6,7 +6,7 @@ import (
 	"geomq/geo"
 )
 
-// Part configures the publishes to one part of an origin. Its interfaces and Latency may be nil, and must not block.
+// Part configures the publishes to one part of an origin. Its interfaces and functions may be nil, and must not block.
 type Part struct {
 	ID geo.CommitLog
 	// Topics are the log's topics, which must not overlap. A part without topics receives nothing.
@@ -19,6 +19,8 @@ type Part struct {
 	Reservation Reservation
 	Checker     Checker
 	Confirmer   Confirmer
+	// Deposed reports whether another node may have taken over the log. Stored messages then get no acknowledgement.
+	Deposed func() bool
 	// Latency receives the time from the arrival of a message until its reply, for a sample of the messages.
 	Latency func(time.Duration)
 }

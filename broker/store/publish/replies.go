@@ -117,6 +117,9 @@ func (q *replyQueue) send(g *replyGroup) {
 		queued := &g.replies[i]
 		r := Reply{Subject: text[start:queued.subjectEnd], Header: queued.header, Body: text[queued.subjectEnd:queued.bodyEnd]}
 		start = queued.bodyEnd
+		if queued.acknowledged != 0 && queued.part.Deposed != nil && queued.part.Deposed() {
+			continue
+		}
 		if !queued.arrived.IsZero() {
 			r.Latency = queued.part.Latency
 			r.Arrived = queued.arrived

@@ -145,6 +145,7 @@ func (m *Member) onAction(a vote.Action) {
 			return
 		}
 	case vote.Fence:
+		m.Broker.SetDeposed(true)
 		m.blocked()
 		m.roles.cancelMaster() // Run may be waiting for the disk, and other regions must stop reading from this node
 	}

@@ -111,6 +111,7 @@ func (m *Member) follow(ctx context.Context) { m.begin(ctx, false) }
 // lead starts the master role, in which the logs are opened like any origin's.
 func (m *Member) lead(ctx context.Context, a vote.Opening) {
 	m.Log.Info("this node was elected master and is opening the logs", "term", a.Term.String())
+	m.Broker.SetDeposed(false)
 	m.term.begin(a)
 	for _, l := range m.all() {
 		l.rate = writeRate{}
