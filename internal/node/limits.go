@@ -32,10 +32,12 @@ const limitsTask = "apply the retention and topics of a log"
 func (n *Node) maxAge(id geo.CommitLog, stored time.Duration) time.Duration {
 	agreed := n.shared.Configured.MayDelete(id.Log)
 	log, known := n.shared.Configured.Named(id.Log)
+	opened := n.opened.Load()
+	isStarting := opened == nil || time.Since(*opened) < expiryDelay
 	switch {
 	case !known || id.Origin != n.cfg.Region:
 		return stored
-	case !agreed && time.Since(n.shared.Started) < expiryDelay:
+	case !agreed && isStarting:
 		return 0
 	}
 	return geo.HigherLimit(stored, log.Retention.MaxAge)

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -63,6 +64,9 @@ type Node struct {
 	workers    *workerSet
 	planner    *planner
 	catalog    *catalog
+
+	// opened is when open returned, or nil. A conversion can precede that by hours.
+	opened atomic.Pointer[time.Time]
 
 	// open creates these.
 	integrity *integrity.Checker
@@ -242,6 +246,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return errors.Join(err, n.close())
 	}
 	n.components.ready.Store(true)
+	n.opened.Store(new(time.Now()))
 	n.shared.Records.Added = n.events.LedgerAdded
 	n.events.Started(n.opts.Version, n.shared.DataDir.Marker.Previous(), sequences.Supported)
 	n.components.queues.AnnounceAll()

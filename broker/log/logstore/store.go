@@ -123,7 +123,9 @@ func (s *Store) Start(ctx context.Context) error {
 	s.engine.Store(e)
 
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.enforceRetention(ctx, e) })
+	if !s.cfg.Offline { // the stored limits may be outdated, and no other node can say so
+		tasks.Go(func() { s.enforceRetention(ctx, e) })
+	}
 	if s.Clustered() {
 		tasks.Go(func() { s.followRoster(ctx, e) })
 		tasks.Go(func() { s.enforcePlacements(ctx, e) })
