@@ -75,7 +75,7 @@ type Broker struct {
 	closing sync.Once
 }
 
-// Open starts the server and waits until JetStream responds, which in a cluster requires a meta leader. It locks the
+// Open starts the server and the storage engine, and waits until JetStream responds; see Config.SkipElection. It locks the
 // data directory until Close. The error is ErrConfig, ErrPortBusy, ErrDataInUse, ErrStart or that of ctx.
 func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
@@ -328,7 +328,7 @@ func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, pro
 	return b.handOverShards(ctx, fit, progress)
 }
 
-// Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
+// Rebalance transfers leaderships of shards or streams to brokers that lead clearly fewer, and reports whether it did.
 func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
 	if moved, err := b.store.Rebalance(ctx, fit); moved || err != nil {
 		return moved, err

@@ -65,7 +65,7 @@ type Config struct {
 	// origin until the reply to its producer. That function must not block.
 	PublishLatency func(geo.CommitLog) func(time.Duration)
 	// Confirmer, if not nil, returns the Confirmer of a log that this region writes, or nil. It must return the same one for
-	// as long as the log's stream exists, and may be called before Open returns.
+	// as long as the log exists, and may be called before Open returns.
 	Confirmer func(geo.CommitLog) publish.Confirmer
 	// Reserved, if not nil, reports whether a producer's message may have the offset next in a log of a standalone server.
 	// If not, the message waits for a while, and Reserved is called again. It must not block.

@@ -173,7 +173,7 @@ func (m *member) nak(d *delivery) error {
 	d.settle()
 	m.forget(d)
 	if delay, ok := delayOf(d.task.err); ok {
-		// JetStream counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
+		// The broker counts a delay from the end of the ack wait, and then waits for the step of the back-off instead.
 		if cfg := m.consumer; len(cfg.BackOff) > 0 {
 			delay += cfg.AckWait - cfg.BackOff[min(int(d.meta.NumDelivered), len(cfg.BackOff))-1]
 		}

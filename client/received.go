@@ -87,7 +87,7 @@ func receive(ctx context.Context, s source, m logstream.Message, now time.Time) 
 	return r, nil
 }
 
-// restore replaces the stored form with the message as the producer sent it.
+// restore replaces the escaped form with the message as the producer sent it.
 func (r *Received) restore(e entry.Entry) {
 	r.Subject = string(e.Subject)
 	r.Time = e.When()

@@ -266,7 +266,7 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 				return err
 			}
 		}
-		if logstream.IsFiller(m.Subject()) { // a placeholder for a hole that is being created
+		if logstream.IsFiller(m.Subject()) { // a placeholder for a hole, at a broker of 0.5.0
 			return nil
 		}
 		if err := s.awaitGeneration(ctx, r, m.Offset); err != nil {

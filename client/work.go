@@ -84,7 +84,7 @@ type WorkConfig struct {
 //
 // When ctx ends, Work stops fetching, gives running calls of do WorkConfig.Finish to return, and acknowledges the
 // completed messages. Messages whose processing is cancelled then go to another member immediately and do not count
-// towards --max-deliver. Those of a killed process do count, because JetStream counts every delivery, so allow the
+// towards --max-deliver. Those of a killed process do count, because the broker counts every delivery, so allow the
 // process more than Finish to shut down.
 //
 // Work returns ctx's error. It returns earlier only if it cannot start, with an error that wraps ErrUnreachable (every

@@ -24,7 +24,7 @@ type Epoch struct {
 	Sole   bool   `json:"sole,omitempty"`
 }
 
-// Epochs is a CommitLog's epoch table, oldest first. It is stored in stream metadata and sent in every handshake.
+// Epochs is a CommitLog's epoch table, oldest first. It is stored in the log's metadata and sent in every handshake.
 type Epochs []Epoch
 
 // FirstEpochs returns the table of a new log.
@@ -184,7 +184,7 @@ func (epochs Epochs) Describe() string {
 	return "[" + strings.Join(parts, ", ") + "]"
 }
 
-// String formats the table for stream metadata, as comma-separated "number:prevEnd:first". An epoch that starts a
+// String formats the table for a log's metadata, as comma-separated "number:prevEnd:first". An epoch that starts a
 // generation has the suffix ":generation:queues:sole".
 func (epochs Epochs) String() string {
 	parts := make([]string, len(epochs))

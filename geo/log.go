@@ -54,15 +54,15 @@ func (q Queue) Label() string {
 	return strconv.Itoa(int(q))
 }
 
-// CommitLog identifies one queue of one origin's log: a sequence of entries at offsets 1, 2, 3, …, stored in a
-// JetStream stream with the same name in every region. The Queue of a log with one queue is SoleQueue, and not 0.
+// CommitLog identifies one queue of one origin's log: a sequence of entries at offsets 1, 2, 3, …, which clients see as
+// a stream with the same name in every region. The Queue of a log with one queue is SoleQueue, and not 0.
 type CommitLog struct {
 	Log    LogName
 	Queue  Queue
 	Origin Region
 }
 
-// Stream returns the name of the JetStream stream, e.g. "ORDERS@us-east", or "ORDERS-0@us-east" if the log has several
+// Stream returns the stream name that clients see, e.g. "ORDERS@us-east", or "ORDERS-0@us-east" if the log has several
 // queues.
 func (c CommitLog) Stream() string {
 	if c.Queue == SoleQueue {

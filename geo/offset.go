@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Offset is the position of an entry in its CommitLog: the sequence number of
-// the JetStream stream. The first entry of a log has offset 1; offset 0 means
-// "before the first".
+// Offset is the position of an entry in its CommitLog, which clients see as its stream sequence. The first entry of a
+// log has offset 1; offset 0 means "before the first".
 type Offset uint64
 
 // GrowthBound returns how many offsets a log skips for a time in which its growth is unknown, as since a backup:
-// a million per second, with ten more seconds for clock skew. The result is at most one billion, because nats-server steps
-// through a gap, at about 15 ns per offset, when a consumer has unacknowledged messages on both sides of it.
+// a million per second, with ten more seconds for clock skew. The result is at most one billion, because a region that runs
+// 0.5.0 gets the gap too. Its JetStream consumers step through one, at about 15 ns per offset, if they have unacknowledged messages on
+// both sides of it.
 func GrowthBound(unknown time.Duration) Offset {
 	const skewSeconds, perSecond, limit = 10, 1_000_000, 1_000_000_000
 	seconds := Offset(max(unknown, 0) / time.Second)

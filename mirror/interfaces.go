@@ -16,7 +16,7 @@ var (
 	// ErrFenced indicates that an append was rejected because the replica's last offset is not the expected one. The
 	// session ends, and the next one resumes at the replica's actual end.
 	ErrFenced = errors.New("the replica ends at an unexpected offset")
-	// ErrStream indicates that a replica's stream cannot be created, or exists and is unusable as a replica. The link
+	// ErrStream indicates that a replica cannot be created, or exists and is unusable as a replica. The link
 	// halts until an operator intervenes.
 	ErrStream = errors.New("unusable stream")
 	// ErrSealed indicates that a block already has a different seal. The link halts, because origin and replica have

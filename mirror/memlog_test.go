@@ -16,7 +16,7 @@ import (
 
 var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 
-// memLog is a deliberately simple in-memory CommitLog, for an origin or a replica. Like JetStream, it accepts only the
+// memLog is a deliberately simple in-memory CommitLog, for an origin or a replica. Like the broker, it accepts only the
 // next offset.
 type memLog struct {
 	faults memFaults
@@ -98,7 +98,7 @@ func (l *memLog) publish(r *rand.Rand, n int) {
 	})
 }
 
-// store appends e like a replica's stream: in the stored form, and only at the next offset.
+// store appends e only at the next offset, after a round trip through its escaped form.
 func (l *memLog) store(e *entry.Entry) error {
 	subject, header, body := e.Stored(nil)
 	kept, err := entry.FromStored(e.Offset, subject, header, body)

@@ -1,7 +1,7 @@
 // Package access defines a broker's accounts, users and permissions, and authenticates connections.
 //
-// All internal credentials are derived from the deployment's secret. An internal stream is written at a subject that
-// contains a [Token]. Nothing that clients can read or subscribe to reveals it, and [Redact] removes it from responses.
+// All internal credentials are derived from the deployment's secret. The queues of a log with several queues are written at
+// subjects that contain a [Token]. Nothing that clients can read or subscribe to reveals it, and [Redact] removes it from responses.
 //
 // # Authentication
 //
@@ -30,7 +30,7 @@
 //   - Clients may not mirror a log, because a mirror answers direct gets in the log's place, and denies messages that
 //     it has not copied yet.
 //
-// The gossip key can be rotated, but the secret subjects of streams cannot change with it. Their secret is therefore
+// The gossip key can be rotated, but the secret subjects of queues cannot change with it. Their secret is therefore
 // stored in the data directory.
 //
 // The monitoring endpoint omits subscriptions and the configurations of stored streams, because they contain these

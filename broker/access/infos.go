@@ -16,7 +16,7 @@ import (
 	"geomq/geo/group"
 )
 
-// A stream info lists the stream's subjects, which for a replica include the subject at which it can be written. The
+// A stream info lists the stream's subjects, which for one of several queues contain the token with which it can be written. The
 // agents therefore answer clients' stream info requests, with the tokens redacted.
 
 // publicAPI is the prefix at which the agents serve clients. Permissions are checked after mapping, so clients cannot

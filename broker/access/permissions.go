@@ -6,7 +6,7 @@ import (
 )
 
 // Clients without credentials may publish and subscribe to any subject, read every stream and create consumers. They
-// may not write to internal streams, reset a group's consumer, or subscribe to geomq's own requests, which contain
+// may not publish to geomq's subjects, reset a group's consumer, or subscribe to geomq's own requests, which contain
 // secret subjects.
 
 // resetsConsumers is an endpoint that each consumer serves itself, in account APP. A group's position is shared by all

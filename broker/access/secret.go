@@ -35,7 +35,7 @@ func LocalPassword(secret []byte, user string) string {
 	return Derive(secret, "local password of "+user)
 }
 
-// Token returns the secret part of the subjects at which an internal stream is written. JetStream publishes to reply
+// Token returns the secret part of the subjects at which a log's queues are written. JetStream publishes to reply
 // and deliver subjects without checking the client's permissions, so any subject that can be guessed can be written.
 func Token(secret []byte, stream string) string {
 	return Derive(secret, "ingest of "+stream)[:32]

@@ -48,7 +48,7 @@ type Held struct {
 	Extent geo.Extent
 	// Subjects is the number of distinct subjects among the stored entries.
 	Subjects uint64
-	// Leader is the server that leads the stream, or empty if there is none.
+	// Leader is the broker that leads the log, or empty if there is none.
 	Leader string
 	// Copies lists the brokers' copies, the leader's first.
 	Copies []Copy

@@ -12,7 +12,7 @@ import (
 	"geomq/broker/server/jsapi"
 )
 
-// These are the parts of Membership's methods that concern the storage engine. JetStream's follow them, for the clients' streams.
+// These are the parts of Membership's methods that concern logs. The parts for clients' own streams, which JetStream stores, follow them.
 
 // withRoster adds the brokers that only the storage engine counts, and the names that JetStream does not know.
 func (m Membership) withRoster(members []jsapi.Member) []jsapi.Member {

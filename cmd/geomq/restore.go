@@ -19,7 +19,7 @@ import (
 	"geomq/internal/tool/restoring"
 )
 
-// maxSkip limits --skip. A consumer can stall for minutes on such a gap; see geo.GrowthBound.
+// maxSkip limits --skip. With 0.5.0, a consumer can stall for minutes on such a gap; see geo.GrowthBound.
 const maxSkip uint64 = 100_000_000_000
 
 type restoreFlags struct {

@@ -55,7 +55,7 @@ const (
 	LedgerAdded        Kind = "ledger.added"     // entries were orphaned
 	DiskState          Kind = "disk.state"       // a node's disk has crossed a threshold
 	FileRepaired       Kind = "file.repaired"    // a damaged file, other than one with a log's entries, was repaired
-	EngineFailing      Kind = "engine.failing"   // a broker refuses writes
+	EngineFailing      Kind = "engine.failing"   // a broker was restarted, or one of its shards was opened again
 	GroupDefined       Kind = "group.defined"    // a consumer group's definition; Payload is a group.Definition
 	GroupAdopted       Kind = "group.adopted"    // a consumer group took over a durable consumer; its Payload has the position
 	GroupRepeats       Kind = "group.repeats"    // a consumer group skipped duplicates from other origins

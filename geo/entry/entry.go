@@ -13,8 +13,8 @@ import (
 	"geomq/geo/entry/internal/multisha"
 )
 
-// ErrStored means that a message in a replica's stream was not written by Entry.Stored: the replica is corrupt, or
-// another client wrote to it. Readers stop and report the offset.
+// ErrStored means that a message is not the escaped form of the entry at its offset, for example because it is
+// corrupt. Readers stop and report the offset.
 var ErrStored = errors.New("not a valid replica entry")
 
 // Entry is a canonical entry. Its slices may alias a shared buffer, so call Clone to retain it after the call that

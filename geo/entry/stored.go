@@ -9,7 +9,7 @@ import (
 	"geomq/geo"
 )
 
-// Headers that replicas add. They cannot collide with a producer's headers, which are escaped.
+// Headers that the escaped form adds. They cannot collide with a producer's headers, which are escaped.
 const (
 	ownOffset   = "Geomq-Offset: "
 	expectedSeq = "Nats-Expected-Last-Sequence: " // in place of ownOffset, see Expecting
@@ -19,7 +19,7 @@ const (
 )
 
 const (
-	// maxHeader is the longest header block that a replica stores as headers. nats-server's limit is 65,535 bytes,
+	// maxHeader is the longest header block that stays a header block when it is escaped. nats-server's limit is 65,535 bytes,
 	// including geomq's lines.
 	maxHeader = 60 << 10
 	// maxGrowth limits the bytes added by escaping. An origin reserves 4 KiB of the replicas' max_payload for all
@@ -27,14 +27,14 @@ const (
 	maxGrowth = 2 << 10
 )
 
-// Stored returns the subject, header block and body with which a replica stores e. The header block is appended to dst.
+// Stored returns the subject, header block and body of e's escaped form. The header block is appended to dst.
 // The subject and body alias e unless the entry has to be enveloped.
 func (e *Entry) Stored(dst []byte) (subject, header, body []byte) {
 	return e.appendRest(strconv.AppendUint(append(dst, HeaderStart+ownOffset...), uint64(e.Offset), 10))
 }
 
-// Expecting is like Stored, but returns the form that the server accepts only at e's offset. Republishing such
-// a message with its headers fails.
+// Expecting is like Stored, but returns the form that releases up to 0.5.0 published to a replica's stream, so that
+// JetStream accepted it only at e's offset.
 func (e *Entry) Expecting(dst []byte) (subject, header, body []byte) {
 	return e.appendRest(strconv.AppendUint(append(dst, HeaderStart+expectedSeq...), uint64(e.Offset)-1, 10))
 }
@@ -76,14 +76,14 @@ func (e *Entry) wholeBody() []byte {
 	return append(b, e.Body...)
 }
 
-// regular returns the lines of a header block, including the final blank line, and reports whether a replica can store
-// them as headers.
+// regular returns the lines of a header block, including the final blank line, and reports whether the escaped form
+// can have them as headers.
 func regular(block []byte) (lines []byte, ok bool) {
 	lines, ok = bytes.CutPrefix(block, []byte(HeaderStart))
 	return lines, ok && len(block) <= maxHeader && len(lines) > len(crlf) && bytes.HasSuffix(lines, []byte(crlf+crlf))
 }
 
-// FromStored decodes the message that a replica stores at offset. The header block is newly allocated; the subject and
+// FromStored decodes the escaped form of the entry at offset. The header block is newly allocated; the subject and
 // body alias the arguments. The error wraps ErrStored.
 func FromStored(offset geo.Offset, subject, header, body []byte) (Entry, error) {
 	e := Entry{Offset: offset, Subject: subject, Body: body}

@@ -3,11 +3,10 @@ package entry
 import "bytes"
 
 // An origin may store subjects that cannot be republished. nats-server accepts literal "*" and ">" tokens, control
-// characters and empty tokens from a client, but does not map such subjects, and NATS clients refuse to send them. A
-// replica stores such an entry under a subject with those tokens hex-encoded, and puts the original subject in front of
-// the body.
+// characters and empty tokens from a client, but does not map such subjects, and NATS clients refuse to send them. The
+// escaped form of such an entry has a subject with those tokens hex-encoded, and the original subject in front of the body.
 
-// regularSubject reports whether a replica can store subject unchanged.
+// regularSubject reports whether the escaped form keeps subject unchanged.
 func regularSubject(subject []byte) bool {
 	for token := range bytes.SplitSeq(subject, []byte(".")) {
 		if !regularToken(token) {

@@ -6,8 +6,8 @@ import (
 	"geomq/geo"
 )
 
-// Expiry counts the messages that retention removed before the group acknowledged them. JetStream
-// moves a consumer past such messages without a trace, so the working region compares consecutive
+// Expiry counts the messages that retention removed before the group acknowledged them. A cursor
+// moves past such messages without a trace, so the working region compares consecutive
 // samples of the consumer and the log. The count is a lower bound.
 type Expiry struct {
 	// Version grows with every change. It is 0 before the first sample.

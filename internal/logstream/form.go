@@ -44,7 +44,7 @@ func FormOf(js jetstream.JetStream, info *jetstream.StreamInfo) *Form {
 }
 
 // IsReplica reports whether a stream is a replica of another region's log. Without geomq's metadata it goes by the
-// subjects: a replica has an internal geomq subject.
+// subjects: up to 0.5.0, a replica has an internal geomq subject.
 func IsReplica(c *jetstream.StreamConfig) bool {
 	if role := c.Metadata[metaRole]; role != "" {
 		return role == "replica"
@@ -52,7 +52,7 @@ func IsReplica(c *jetstream.StreamConfig) bool {
 	return slices.ContainsFunc(c.Subjects, func(s string) bool { return strings.HasPrefix(s, "geomq.r.") })
 }
 
-// IsFiller reports whether a message is a placeholder that reserves an offset until it is purged.
+// IsFiller reports whether a message is a placeholder with which a broker up to 0.5.0 occupies the offset of a hole.
 func IsFiller(subject string) bool { return strings.HasPrefix(subject, "geomq.hole.") }
 
 // Entry decodes m if it is in escaped form. Otherwise escaped is false, and m should be used as it is. An error that

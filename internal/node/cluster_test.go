@@ -62,7 +62,7 @@ func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 	return leader
 }
 
-// JetStream has no conditional update, so a former leader's late update can revoke the allowance of the control log's
+// A former leader's late update can revoke the allowance of the control log's
 // writers and leave the fence in place.
 func TestControlLogLeaderRestoresRevokedAllowance(t *testing.T) {
 	parallel.Long(t)
@@ -181,7 +181,7 @@ func TestLogsOfSeveralBrokers(t *testing.T) {
 	checkControlLogCopies(t, w, brokers)
 }
 
-// checkFollowerCheckpoints checks that followers keep their checkpoints ahead of the log, without polling JetStream
+// checkFollowerCheckpoints checks that followers keep their checkpoints ahead of the log, without polling the broker
 // while idle.
 func checkFollowerCheckpoints(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()

@@ -11,7 +11,7 @@
 //   - metadata.go, control.go: the state from the control logs, and the dispatcher that updates it
 //   - engine.go: the supervisor, which restarts a failed broker
 //   - plan.go, workers.go: the planner, which keeps the set of running logs in step with the configuration
-//   - worker.go: the tasks for one CommitLog, on the node that leads its stream
+//   - worker.go: the tasks for one CommitLog, on the node that leads it
 //   - reload.go: the reloader, which applies configuration changes
 //   - links.go, responder.go: requests to and from other regions
 //   - catalog.go: the logs and groups, as the broker needs them
@@ -20,7 +20,7 @@
 // The Node creates these parts, and passes each its dependencies. Several features declare an interface named Node. Their
 // method names conflict, so each has an adapter, such as bucketNode.
 //
-// In a multi-broker region, a log's worker follows the leader of its stream. Two workers may overlap safely, because
+// In a multi-broker region, a log's worker runs at its leader. Two workers may overlap safely, because
 // every append has an expected sequence and seals are write-once.
 //
 // New validates the configuration. Node.Run starts all components, serves until its context is cancelled, and then
@@ -29,7 +29,8 @@
 //
 // Some changes, such as setting a data directory aside, cannot be made while a node runs. The operation records the
 // change, and the node restarts within its process, so a crash has the same result. Producers are refused for one or
-// two seconds. After a storage error only the broker restarts, with its gate closed.
+// two seconds. After a storage error, the shard is opened again. If that does not suffice, or the error is JetStream's, the broker
+// restarts with its gate closed.
 //
 // # Bounds on state
 //

@@ -16,7 +16,7 @@ import (
 )
 
 const (
-	// engineCheckInterval is how often the broker's storage engine is checked.
+	// engineCheckInterval is how often the broker's storage is checked.
 	engineCheckInterval = time.Second
 	// restartDelay is the delay between attempts to start the broker.
 	restartDelay = 5 * time.Second
@@ -24,7 +24,8 @@ const (
 	freeSpaceTimeout = time.Minute
 )
 
-// supervisor restarts a node's broker, and the tasks that depend on it, when its storage engine fails.
+// supervisor restarts a node's broker, and the tasks that depend on it, when JetStream or the shard of its single
+// copies fails. It only records an event for a shard that the storage engine opens again by itself.
 type supervisor struct {
 	shared     *service.Shared
 	workers    *workerSet
@@ -34,7 +35,7 @@ type supervisor struct {
 	tasks      []func(context.Context) // restarted with the broker
 }
 
-// run runs the workers and the tasks until ctx is cancelled. If the storage engine fails, it
+// run runs the workers and the tasks until ctx is cancelled. If the broker fails, it
 // stops them, restarts the broker and starts them again.
 func (s *supervisor) run(ctx context.Context) {
 	s.shared.Disk.UpdateGate(s.shared.Gate) // before any log accepts publishes
@@ -55,7 +56,7 @@ func (s *supervisor) run(ctx context.Context) {
 	}
 }
 
-// awaitFailure blocks until the broker must restart and returns the reason, for example that its engine rejects writes
+// awaitFailure blocks until the broker must restart and returns the reason, for example that it rejects writes
 // or a duplicate node has taken over. It returns nil when ctx is cancelled.
 func (s *supervisor) awaitFailure(ctx context.Context) error {
 	for {
@@ -71,7 +72,7 @@ func (s *supervisor) awaitFailure(ctx context.Context) error {
 	}
 }
 
-// restartBroker restarts the broker until its engine accepts writes. Publishes stay blocked until the logs are
+// restartBroker restarts the broker until it accepts writes. Publishes stay blocked until the logs are
 // reopened.
 func (s *supervisor) restartBroker(ctx context.Context, why error) {
 	s.shared.Log.Error("restarting the broker", "error", why)
@@ -117,8 +118,8 @@ func (s *supervisor) restartNode(ctx context.Context) {
 	<-ctx.Done()
 }
 
-// awaitFreeSpace waits while the disk is full, because a new engine would fail too. The wait is bounded, because a
-// failed engine cannot serve reads either. It returns false if ctx is cancelled.
+// awaitFreeSpace waits while the disk is full, because a restarted broker would fail too. The wait is bounded, because a
+// failed broker cannot serve reads either. It returns false if ctx is cancelled.
 func (s *supervisor) awaitFreeSpace(ctx context.Context) bool {
 	began := time.Now()
 	sys.Poll(ctx, diskspace.CheckInterval, func() bool {

@@ -53,7 +53,7 @@ func (w *deployment) awaitDeadLetters(name string, n int) (letters []api.DeadLet
 	return letters
 }
 
-// JetStream notices that a message has no deliveries left only while a request is waiting.
+// A message that has no deliveries left becomes a dead letter although no request is waiting.
 func TestDeadLetterIsStoredAfterLastMemberHasLeft(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east")

@@ -11,13 +11,13 @@ import (
 	"geomq/internal/sys"
 )
 
-// In a region of several nodes, opening a log or reloading a file only ever makes its stream keep more. The stream's leader applies
+// In a region of several nodes, opening a log or reloading a file only ever makes the log keep more. The log's leader applies
 // the changes that delete data, once the nodes have compared their files (see settings.Agreement).
 
 const (
 	// agreementPollInterval is how often a leader checks whether it may apply a log's settings.
 	agreementPollInterval = 500 * time.Millisecond
-	// limitsInterval is how often it compares them with the stream's, which another broker may have raised.
+	// limitsInterval is how often it compares them with the log's, which another broker may have raised.
 	limitsInterval = 10 * time.Second
 	// slaveAgreementTimeout limits how long a slave waits for the other nodes' settings before it copies a log.
 	slaveAgreementTimeout = 3 * time.Second
@@ -41,7 +41,7 @@ func (n *Node) maxAge(id geo.CommitLog, stored time.Duration) time.Duration {
 	return geo.HigherLimit(stored, log.Retention.MaxAge)
 }
 
-// keep returns what protects the log's stream from this node's file, or nil if no other file applies to it.
+// keep returns what protects the log from this node's file, or nil if no other file applies to it.
 func (w *worker) keep(log *configs.Log) *logdef.Keep {
 	if w.shared.Role.Alone() || w.ID.Control() || log.Home != "" {
 		return nil
@@ -53,7 +53,7 @@ func (w *worker) keep(log *configs.Log) *logdef.Keep {
 	return keep
 }
 
-// followLimits applies the agreed settings to a stream of this region that this node leads, until ctx is cancelled.
+// followLimits applies the agreed settings to a log of this region that this node leads, until ctx is cancelled.
 func (w *worker) followLimits(ctx context.Context) {
 	if w.keep(w.Current()) == nil {
 		return
@@ -87,7 +87,7 @@ func (w *worker) applyLimits(ctx context.Context) error {
 	return w.updateStream(ctx, cfg)
 }
 
-// prepareCopy raises the limits of a slave's stream. They may date from before a change that this node has missed, and would
+// prepareCopy raises the limits of a slave's copy. They may date from before a change that this node has missed, and would
 // remove the entries that it is about to copy.
 func (w *worker) prepareCopy(ctx context.Context) {
 	if w.keep(w.Current()) == nil {
@@ -104,7 +104,7 @@ func (w *worker) prepareCopy(ctx context.Context) {
 	w.Task(limitsTask).Report(ctx, err) // followLimits retries
 }
 
-// updateStream applies cfg to the log's existing stream.
+// updateStream applies cfg to the existing log.
 func (w *worker) updateStream(ctx context.Context, cfg logdef.LogConfig) error {
 	cfg.Guarded = cfg.Guarded || cfg.Fenced
 	cfg.Fenced = false // a master's open log must stay open

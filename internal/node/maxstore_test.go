@@ -34,8 +34,8 @@ func (w *deployment) fill(js jetstream.JetStream, bytes uint64) (last uint64) {
 	}
 }
 
-// As the store approaches broker.max_store, replication pauses first. Then publishes are rejected, before JetStream
-// itself fails them. The messages name the setting, and both resume once space is freed.
+// As the store approaches broker.max_store, replication pauses first. Then publishes are rejected.
+// The messages name the setting, and both resume once space is freed.
 func TestMaxStoreLimit(t *testing.T) {
 	t.Parallel()
 	const limit = 16 << 20

@@ -40,7 +40,7 @@ const leaveTimeout = time.Second
 
 // open starts the broker and the listeners, and creates the components.
 func (n *Node) open(ctx context.Context) error {
-	// First, so that the broker does not lead streams while the node waits for DNS.
+	// First, so that the broker does not lead logs while the node waits for DNS.
 	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
 	if err == nil {
 		err = n.prepareDataDir()
@@ -165,7 +165,7 @@ func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
 	return dir, checkpoint.ResyncTails(n.cfg.Data)
 }
 
-// repairFiles repairs the damaged files other than those of the storage engine. Its event is written once the control log is open.
+// repairFiles repairs the damaged files outside the directory store. Its event is written once the control log is open.
 func (n *Node) repairFiles() error {
 	n.integrity = integrity.New(integrity.Config{
 		Data: n.cfg.Data, Marker: n.shared.DataDir.Marker, Log: n.log,

@@ -21,7 +21,7 @@ import (
 )
 
 // Node credentials derive from the gossip key and rotate with it at runtime. The secret in the subjects of a broker's
-// streams cannot rotate, so it is stored in the data directory when that is created. A broker that joins a cluster
+// queues cannot rotate, so it is stored in the data directory when that is created. A broker that joins a cluster
 // takes it from the other brokers.
 
 // secrets returns the secrets from which the deployment's passwords are derived, primary first. Without a gossip key,
@@ -68,7 +68,7 @@ func loadOrCreateSecret(path string, initial []byte) ([]byte, error) {
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
 		return initial, saveSecret(path, initial)
-	case errors.Is(err, sys.ErrCorrupt): // a new secret would not match the existing streams
+	case errors.Is(err, sys.ErrCorrupt): // a new secret would not match the existing queues' subjects
 		return nil, errors.New("the file is corrupt")
 	case err != nil:
 		return nil, err

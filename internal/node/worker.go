@@ -24,7 +24,7 @@ import (
 )
 
 // worker handles one CommitLog. At the origin it recovers and seals the log, and elsewhere it replicates it. In a
-// cluster, it is active only on the leader of the log's stream.
+// cluster, it is active only on the log's leader.
 type worker struct {
 	*logs.Log
 	shared     *service.Shared
@@ -103,7 +103,7 @@ func (w *worker) serve(ctx context.Context) {
 	}
 }
 
-// originConfig returns the desired configuration of the log's stream.
+// originConfig returns the desired configuration of the log.
 func (w *worker) originConfig() logdef.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
 	sharedDataLog := w.shared.Role.SharesStreams() && !w.ID.Control()

@@ -34,7 +34,7 @@ const (
 	sizesVariable = "GEOMQ_LOG_SIZES"
 	// scatteredDeletions is the number of entries that are deleted before the log is opened.
 	scatteredDeletions = 100_000
-	// distinctEvents are published repeatedly. They fill more than one block file.
+	// distinctEvents are published repeatedly.
 	distinctEvents = 39_000
 
 	largeOrigin, largeReplica = "us-east", "eu-west"
@@ -205,7 +205,7 @@ func (l *largeLog) verifyQuick() string {
 	return inSeconds(cpu)
 }
 
-// purge restarts the origin first, so that the server has cached no block file.
+// purge restarts the origin first, so that it has cached no chunk.
 func (l *largeLog) purge(subject string) string {
 	l.stop()
 	must.NoError(l, l.launch())

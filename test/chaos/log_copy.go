@@ -202,7 +202,7 @@ func (h *History) follow(ctx context.Context, s jetstream.Stream, subjects []str
 }
 
 // Observe records all messages on Topic in a region's stream, across restarts, until ctx is cancelled. The filter hides
-// the placeholder entries that geomq uses to create holes.
+// the placeholder entries with which 0.5.0 creates holes.
 func (h *History) Observe(ctx context.Context, region Region, stream string) {
 	for ctx.Err() == nil {
 		h.observe(ctx, region, stream)

@@ -13,7 +13,7 @@ import (
 	"geomq/internal/testkit"
 )
 
-// For a few seconds after a broker is killed, JetStream still places consumers on it. A client that recreates its
+// For a few seconds after a broker is killed, the creation of a consumer may fail. A client that recreates its
 // ordered consumer then retries under the same name.
 func TestSlowOrderedConsumerIsCreatedWhileBrokerIsDown(t *testing.T) {
 	r := StartRegions(t, Options{

@@ -60,7 +60,7 @@ var soakGauges = []soakGauge{
 	{"bytes of group files", 48 << 10, slices.Max[[]float64], (*soak).groupFileBytes},
 	{"control records", 100, slices.Min[[]float64], (*soak).controlRecords},
 	{"files", 20, slices.Min[[]float64], (*soak).files},
-	// The broker frees space one block file at a time.
+	// The broker frees space one segment at a time.
 	{"bytes of all files", 24 << 20, slices.Min[[]float64], (*soak).fileBytes},
 	{"bytes written per job", 4 << 10, increase, (*soak).bytesWritten},
 }

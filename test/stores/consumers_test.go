@@ -18,7 +18,7 @@ import (
 type members struct {
 	consumer
 	handles []jetstream.Consumer
-	// The backup of a cluster has no delivery counts, and only the ack floor of a JetStream consumer.
+	// For a JetStream consumer, the backup of a cluster has no delivery counts, and only the ack floor.
 	lostCounts, lostAcks bool
 
 	mu          sync.Mutex

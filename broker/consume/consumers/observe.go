@@ -68,7 +68,7 @@ func (o *AckObserver) Unwatch(name string) {
 }
 
 // Run calls handler for each reply until ctx is cancelled. confirm is nil unless the member waits for a confirmation,
-// which JetStream does not send for a message that the local consumer has not delivered.
+// which the local cursor does not send for a message that it has not delivered.
 func (o *AckObserver) Run(ctx context.Context, handler func(consumer string, ack group.Ack, confirm func())) {
 	for {
 		select {

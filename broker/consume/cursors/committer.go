@@ -63,7 +63,7 @@ type committer struct {
 	task    sys.Task
 	// untilSnapshot is the number of bytes that may be written before the next snapshot. Only run uses it.
 	untilSnapshot int
-	// identity begins each snapshot. It distinguishes the stream from an earlier one of the same name.
+	// identity begins each snapshot. It distinguishes the part from an earlier one of the same name.
 	identity []byte
 	wake     sys.Signal
 
@@ -107,7 +107,7 @@ func openCommitter(p *leader) (*committer, map[string]*machine.Cursor, error) {
 	return c, stored, nil
 }
 
-// refresh follows changes of the stream's copies, and of the broker's Sender.
+// refresh follows changes of the part's copies, and of the broker's Sender.
 func (c *committer) refresh() {
 	c.replicated = c.part.cfg.Host.Replicated(c.part.id)
 	if sender, err := c.part.cfg.Host.Sender(); err == nil {

@@ -195,7 +195,7 @@ func (r *reader) pending(last geo.Offset) uint64 {
 		more, r.countedThrough = s.count(r.topics, r.countedThrough)
 		r.backlog += more
 	}
-	// The store's index of subjects keeps counting an entry that was removed as corrupt, until the next start.
+	// The store's index of subjects may still count a damaged entry.
 	r.backlog = min(r.backlog, geo.Range{First: last + 1, Last: max(s.end, r.countedThrough)}.Len())
 	r.counted = true
 	r.behind = false

@@ -65,7 +65,7 @@ func (s *Service) Discover() {
 	}
 }
 
-// Elected starts a part as soon as the server has completed its election. It does not block.
+// Elected starts a part as soon as this broker has been elected its leader. It does not block.
 func (s *Service) Elected(id geo.CommitLog) {
 	go func() {
 		ctx, cancel := context.WithTimeout(s.ctx, tickInterval)

@@ -103,7 +103,7 @@ func (a *API) info(ctx context.Context, id geo.CommitLog, body []byte) (any, err
 			return nil, err
 		}
 	}
-	info, err := a.Reader.api.StreamInfo(ctx, id.Stream()) // JetStream stores the configuration, and knows the copies
+	info, err := a.Reader.api.StreamInfo(ctx, id.Stream()) // it has the definition and the copies
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +135,7 @@ func (a *API) complete(id geo.CommitLog, info *server.StreamInfo, state server.S
 	info.Config.Metadata = metadata
 }
 
-// CompleteList replaces the infos of parts in JetStream's response to STREAM.LIST. If a part's leader does not answer in time,
+// CompleteList replaces the infos of parts in a response to STREAM.LIST. If a part's leader does not answer in time,
 // the part keeps the state that it has in the list.
 func (a *API) CompleteList(response []byte) []byte {
 	var page server.JSApiStreamListResponse

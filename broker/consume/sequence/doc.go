@@ -31,9 +31,9 @@
 // by their timestamps. The consumer waits for the append, but not for a flush or another region. If more than 250,000
 // messages are unordered, or 2,000 on a broker without a copy, the rest is ordered in 128 slices of each part.
 //
-// While a consumer keeps up, each message can cause one record of about 12 bytes per part, plus JetStream's overhead. A
-// backlog takes about 2 bytes per message. The append adds 0.6 ms to the median latency with one broker, and 1.4 ms
-// with three. These are medians of five runs on two cores, with 1,000 real events on loopback:
+// While a consumer keeps up, each message can cause one record of about 12 bytes per part, plus an entry's overhead. A
+// backlog takes about 2 bytes per message. In JetStream's store, the append added 0.6 ms to the median latency with one
+// broker, and 1.4 ms with three. These are medians of five runs on two cores, with 1,000 real events on loopback:
 //
 //	go test -tags slow -run '^$' -bench OrderedLatency -benchtime 1x -count 5 ./internal/node
 //

@@ -29,7 +29,7 @@ func (r *partReader) requestedStart(ctx context.Context, stream *Stream, parts [
 	case server.DeliverNew:
 		return r.catalog.Now(ctx, stream.Log), nil
 	case server.DeliverByStartTime:
-		older, err := r.beforeTime(ctx, parts, *cfg.OptStartTime) // JetStream's search reads only one block
+		older, err := r.beforeTime(ctx, parts, *cfg.OptStartTime)
 		if err != nil {
 			return geo.Moment{}, err
 		}

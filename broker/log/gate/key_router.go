@@ -220,7 +220,7 @@ func (r *keyRouter) queueOf(header []byte) (queue geo.Queue, keyed bool) {
 	return geo.Queue(r.next % r.Spread.Queues), false
 }
 
-// accepts builds the outgoing subject in r.subject and reports whether the queue's stream captures it.
+// accepts builds the outgoing subject in r.subject and reports whether the queue captures it.
 func (r *keyRouter) accepts(queue geo.Queue, keyed bool, subject []byte) bool {
 	if away := *r.away.Load(); !keyed && len(away) < r.Spread.Queues && slices.Contains(away, queue) {
 		return false

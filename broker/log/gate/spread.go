@@ -13,8 +13,8 @@ import (
 // QueueInfix precedes a message's original subject on its way into a queue. The streams of external servers capture it.
 const QueueInfix = "x.y."
 
-// QueueSubject is the prefix of the subjects of queues. No stream captures the topics of a log with several queues.
-// Instead the server maps each publish to the subject of its key's queue, whose stream stores it under the original
+// QueueSubject is the prefix of the subjects of queues. No queue captures the topics of a log with several queues.
+// Instead the server maps each publish to the subject of its key's queue, which stores it under the original
 // subject.
 //
 // Clients cannot publish there directly, because such publishes are mapped away and mappings apply only once. To make

@@ -51,12 +51,12 @@ type LogConfig struct {
 	MaxMsgSize int32
 	// History is the number of entries kept per subject in a bucket's log. 0 keeps all.
 	History int
-	// Keep, if not nil, prevents changes to an existing stream that delete data or remove a topic.
+	// Keep, if not nil, prevents changes to an existing log that delete data or remove a topic.
 	Keep *Keep
-	// Guarded creates a new stream fenced. It does not affect an existing one.
+	// Guarded creates a new log fenced. It does not affect an existing one.
 	Guarded bool
-	// Fenced fences the stream, even an existing one. First and Epochs apply only to a new
-	// stream, such as a slave's copy of a log. Default: open, 1, and geo.FirstEpochs.
+	// Fenced fences the log, even an existing one. First and Epochs apply only to a new
+	// log, such as a slave's copy. Default: open, 1, and geo.FirstEpochs.
 	Fenced bool
 	First  geo.Offset
 	Epochs geo.Epochs

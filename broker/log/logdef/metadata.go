@@ -40,7 +40,7 @@ const (
 	MigrationFenceKey = "geomq.taking"
 )
 
-// ErrMetadata means that a log's stream metadata cannot be parsed, because something other than geomq modified it. The
+// ErrMetadata means that a log's metadata cannot be parsed, because something other than geomq modified it. The
 // metadata must be restored.
 var ErrMetadata = errors.New("invalid stream metadata")
 

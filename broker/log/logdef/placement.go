@@ -10,7 +10,7 @@ import (
 // broker, its home.
 const BrokerTag = "home:"
 
-// PlacementAt returns the placement that pins a stream to a broker, or nil if name is empty.
+// PlacementAt returns the placement that pins a log to a broker, or nil if name is empty.
 func PlacementAt(name string) *server.Placement {
 	if name == "" {
 		return nil

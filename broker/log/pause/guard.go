@@ -52,7 +52,7 @@ type Guard struct {
 	// wall clock, because the monotonic one stops while the machine is suspended. A step of that clock only causes a short hold.
 	deadline atomic.Int64
 
-	mu       sync.Mutex // guards the fields below; locked while a queue of a stream is
+	mu       sync.Mutex // guards the fields below; locked under a shard's Writer lock
 	phase    phase
 	since    time.Time // when the phase began
 	lastStep time.Time
@@ -120,7 +120,7 @@ func (g *Guard) refuses() bool {
 	return g.phase == refusing || len(g.held) >= maxHeld
 }
 
-// step advances the Guard, and answers the producers whose wait has ended. Sending locks a queue of a stream, so mu is not held.
+// step advances the Guard, and answers the producers whose wait has ended. Sending may block, so mu is not held.
 func (g *Guard) step() {
 	for {
 		due, failedOver := g.advance()

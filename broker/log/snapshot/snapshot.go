@@ -1,6 +1,6 @@
-// Package snapshot exports streams verbatim from an embedded server and restores them into another.
+// Package snapshot exports a broker's logs and streams for a backup, and restores them into another broker.
 //
-//	all, err := a.Streams(ctx) // the streams on this server
+//	all, err := a.Streams(ctx) // the streams on this broker
 //	stream, err := a.Stream(ctx, "", "ORDERS@us-east")
 //	err = a.Messages(ctx, "", "ORDERS@us-east", stream.Range(), each)
 //	err = other.Restore(ctx, stream, messages)

@@ -14,8 +14,8 @@ var (
 	ErrConfig = errors.New("invalid broker configuration")
 	// ErrStart means that the server failed to start. The wrapping error has the server's last logged error.
 	ErrStart = errors.New("NATS server did not start")
-	// ErrEngine is returned by Failing, and to writers that get no response, if the server's storage has stopped
-	// accepting writes. The usual cause is a full disk. Free up space, then call Restart.
+	// ErrEngine is returned by Failing if JetStream has stopped accepting writes, or Config.Failing reports an
+	// error. The usual cause is a full disk. Free up space, then call Restart.
 	ErrEngine = errors.New("the storage engine rejects writes until it is restarted")
 )
 

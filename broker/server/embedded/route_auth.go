@@ -19,7 +19,7 @@ import (
 )
 
 // routeAuthenticator answers requests for the cluster's secret, and admits the routes of brokers that have it. That keeps
-// out a broker whose streams would have other subjects. With TLS, the handshake has already authenticated the peer.
+// out a broker whose queues would have other subjects. With TLS, the handshake has already authenticated the peer.
 type routeAuthenticator struct {
 	cfg Config
 	// warnedAt is when a route of an earlier release was last reported, in Unix nanoseconds.

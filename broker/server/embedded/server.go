@@ -159,8 +159,8 @@ func (e *Server) use(s *server.Server, log *serverLog, sender *Sender) {
 	e.sender = sender
 }
 
-// Failing returns an error that wraps ErrEngine if the server's storage rejects writes, and otherwise nil. Such a
-// server does not respond to producers until Restart. Failing is cheap to call.
+// Failing returns an error that wraps ErrEngine if JetStream rejects writes or Config.Failing fails, and otherwise nil.
+// The failure lasts until Restart. Failing is cheap to call.
 func (e *Server) Failing() error {
 	e.mu.RLock()
 	s, log := e.current, e.log
@@ -405,6 +405,5 @@ func (e *Server) startError(lastError string) error {
 	return fmt.Errorf("%w: %s", ErrStart, lastError)
 }
 
-// maxConsumers is the limit for one stream. It leaves room for groups and links when several brokers have reached their
-// limit of ephemeral consumers on virtual streams.
+// maxConsumers is JetStream's limit of consumers for one stream.
 const maxConsumers = 10_000

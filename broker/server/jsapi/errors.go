@@ -12,7 +12,7 @@ import (
 )
 
 var (
-	// ErrSilent stops an Appender that receives no acks. Resynchronise from
+	// ErrSilent stops an Appender if the outcome of a write is unknown. Resynchronise from
 	// Extent and open a new one.
 	ErrSilent = errors.New("server stopped responding")
 	// ErrClosed is returned by a Broker, Reader or Appender after Close.
@@ -20,10 +20,10 @@ var (
 	// ErrConflict is returned, as a *ConflictError, if a stream of the log's name exists with a different
 	// configuration.
 	ErrConflict = errors.New("stream conflicts with the log")
-	// ErrFenced stops an Appender if the stream does not end at the expected offset (*FencedError) or another Appender
+	// ErrFenced stops an Appender if the log does not end at the expected offset (*FencedError) or another Appender
 	// was opened. There is another writer, or an earlier Appender's entries arrived late. Resynchronise from Extent.
 	ErrFenced = errors.New("stream does not end at the expected offset")
-	// ErrRefused stops an Appender whose entry the server rejected. The wrapping error has the reason, which may be
+	// ErrRefused stops an Appender whose entry the storage engine rejected. The wrapping error has the reason, which may be
 	// temporary.
 	ErrRefused = errors.New("server refused the entries")
 )
@@ -41,10 +41,10 @@ func (e *ConflictError) Error() string {
 // Is matches ErrConflict.
 func (e *ConflictError) Is(target error) bool { return target == ErrConflict }
 
-// FencedError is ErrFenced with the stream's actual last offset.
+// FencedError is ErrFenced with the log's actual last offset.
 type FencedError struct {
 	Stream string
-	// Offset is the rejected entry's offset, and Last the stream's end as the server reported it.
+	// Offset is the rejected entry's offset, and Last the log's end.
 	Offset, Last geo.Offset
 }
 

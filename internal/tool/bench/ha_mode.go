@@ -45,7 +45,7 @@ func soleBroker(_ context.Context, r *haRegion, _ string) (string, error) {
 	return r.nodes[0].Name, nil
 }
 
-// streamLeader returns the leader of a queue's stream in a JetStream cluster.
+// streamLeader returns the leader of a queue in a cluster.
 func streamLeader(ctx context.Context, r *haRegion, stream string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a request that reaches a stopped broker gets no reply
 	defer cancel()

@@ -26,26 +26,23 @@
 // # The gap in the offsets
 //
 // If a running region knows a later offset of a log than the backup does, the gap is calculated from that offset and
-// its time. A reader whose cursor is in the gap logs a warning, and continues with the first new message. While a
-// consumer steps through a large gap, the status may report the log's other groups as stuck, but publishing is not
-// affected.
+// its time. A reader whose cursor is in the gap logs a warning, and continues with the first new message. For a log with such a
+// gap, deleted_details is refused, because the list would be too long.
 //
 // Buckets and dead-letter logs that were created after the backup, and that no other region has, start at offset 1.
 // Clients' own streams have no gap, and continue at their saved sequence.
 //
 // # Limits of JetStream
 //
-// JetStream refuses messages and consumers beyond a limit that was lowered after they were stored, so limits are
-// applied after the contents. The gap before the new epoch cannot be so large that no log could exceed it, because
-// nats-server steps through a gap offset by offset (see geo.GrowthBound). For a stream with such a gap, deleted_details
-// is refused, because the server would allocate the list.
+// JetStream refuses a stream's messages and consumers beyond a limit that was lowered after they were stored, so limits are
+// applied after the contents.
 //
 // JetStream identifies the source of a stream by its creation time, which a restore changes. The last field of the
 // header Nats-Stream-Source, which has that identity, is therefore removed. Memory streams are restored as file
 // streams, so a client that declares one with memory storage must delete it first. A team's streams cannot be restored
 // unless the team is in the users file.
 //
-// The brokers of a cluster must agree on the placement of streams, so one directory cannot be restored alone. A restore
+// The brokers of a cluster must agree on the placement of logs and streams, so one directory cannot be restored alone. A restore
 // runs all brokers in its own process, and the operator copies the directories to the machines. A master and its slaves
 // all get the same data, because any of them may be elected. The exception is the ledger: the first node gets the records of all
 // ledgers in the backup.

@@ -90,7 +90,7 @@ func (c *Controller) writtenLogs() (all []*logs.Log) {
 	return all
 }
 
-// acceptsWrites reports whether a log accepts producers. If another broker leads it, its stream's fence decides.
+// acceptsWrites reports whether a log accepts producers. If another broker leads it, its fence decides.
 func acceptsWrites(ctx context.Context, log *logs.Log) (bool, error) {
 	now := log.State()
 	if log.Leads.Load() || now.DownBroker != "" {

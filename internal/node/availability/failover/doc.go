@@ -24,7 +24,7 @@
 // A node has one voter, which runs a poll for each target for which it votes or claims. The voter receives all input
 // from other regions: records from their control logs, direct messages and heartbeats. A poll that starts later
 // receives the records read so far. When a claim wins, its decider records the decision, which ends the claim. Masters
-// hold leases, and are elected by package ha/master instead.
+// hold leases, and are elected by package master instead.
 //
 // Each region's state has its own list of voters. With a shared list, decisions would wait for each other when several
 // regions fail. The list for a removed region is kept up to date, so that it has voters if it is added again. Voters

@@ -16,7 +16,7 @@ import (
 // maxOffset is above any offset that a log will reach.
 const maxOffset = geo.Offset(1) << 62
 
-// replicas provides links with a slave's copies of the region's own logs. Each copy is a fenced origin stream in
+// replicas provides links with a slave's copies of the region's own logs. Each copy is a fenced origin in
 // restore mode, so nothing has to be rewritten when the slave becomes master.
 type replicas struct {
 	*logs.Store

@@ -7,7 +7,7 @@
 //	m.Run(ctx)          // performs the node's role until ctx is cancelled
 //
 // A node is either master or slave. The master opens the region's logs like any origin. A slave replicates them into
-// fenced origin streams, so promotion changes nothing on disk. An Election decides who holds the lease, and the Member
+// fenced origins, so promotion changes nothing on disk. An Election decides who holds the lease, and the Member
 // acts on it.
 //
 // # Election protocol
@@ -55,8 +55,7 @@
 // configured peak rate is.
 //
 // The broker asks Reserved before each write. If a master is cut off during a burst and uses up its reservation, further
-// messages wait, and are dropped without a reply when the lease ends. The check is part of group commit, so a log is
-// not opened until that is enabled.
+// messages wait for up to 2 s, and are not stored unless the reservation grows meanwhile.
 //
 // # Leases
 //

@@ -2,7 +2,7 @@
 //
 // A Reconciler checks that there are enough copies, and describes them and their leaders.
 //
-// A Balancer transfers stream leadership between the brokers of a region. A broker that leads more than its share
+// A Balancer transfers leaderships between the brokers of a region. A broker that leads more than its share
 // transfers some, and one that is drained, out of disk space or stopping transfers all.
 //
 //	b := placement.NewBalancer(placement.BalancerDeps{…})

@@ -9,8 +9,8 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// transferRates estimates the replication rate to each copy of a log inside a cluster. JetStream does not count bytes
-// per stream, so the estimate is the number of acknowledged entries times their mean size.
+// transferRates estimates the replication rate to each copy of a log inside a cluster. Bytes are not counted
+// per log, so the estimate is the number of acknowledged entries times their mean size.
 type transferRates struct {
 	mu sync.Mutex // guards of
 	of map[copyID]*logs.RateMeter

@@ -26,5 +26,5 @@
 // # Concurrency and failure
 //
 // Work has one goroutine and one reader per CommitLog, and blocks while the log is idle. After an error it reopens the reader
-// behind the last entry, unless another broker has led the stream in the meantime.
+// behind the last entry, unless another broker has led the log in the meantime.
 package broadcast

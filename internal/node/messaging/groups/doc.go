@@ -66,16 +66,14 @@
 //
 // # Adopting a durable consumer
 //
-// The node that leads a stream pauses the client's consumer, and writes its position to the control log. Only then does
-// it convert the consumer in place, or delete it if JetStream cannot update its settings. Converting is preferred,
-// because a deletion may terminate clients. The broker then imports the converted consumer as a cursor (package upgrade).
-// Adoption is refused while a region is down, because the failover region
+// The node that leads a part pauses the client's consumer, and writes its position to the control log. Only then does
+// it convert the consumer in place, or delete it if a group cannot keep its settings. Converting is preferred,
+// because a deletion may terminate clients. Adoption is refused while a region is down, because the failover region
 // would process that region's log from the beginning.
 //
 // A new group gets the filter, ack wait, backoff, max deliver and max ack pending of the newest consumer, within the
-// limits of groups. A team's consumer is always replaced. If a replaced consumer leaves a message unacknowledged,
-// acknowledged messages after that one can be delivered again in these cases: in a region of several brokers, with
-// memory storage, with max_deliver 1, or if skipping them takes more than 5 s.
+// limits of groups. A team's consumer is always replaced. The messages that a replaced consumer has not acknowledged
+// within 5 s of its pause are delivered again.
 //
 // A region that fails during an adoption converts its consumers when it returns. Until then, a new group continues on
 // that region's log at the ack floor that the plan showed.

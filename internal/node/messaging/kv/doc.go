@@ -21,8 +21,8 @@
 // # Storage
 //
 // In every region, the stream KV_conf mirrors the local copy of the bucket's log, such as KV1=conf@us-east. A mirror
-// keeps the sequences of its source, so a revision is an offset. Each region thus stores a bucket twice. One stream cannot serve as both: clients expect the name
-// KV_conf and the subjects $KV.conf.>, but a replica has its origin in its name and a secret subject. Stream infos hide
+// keeps the sequences of its source, so a revision is an offset. Each region thus stores a bucket twice. The log
+// cannot serve as both: clients expect the name KV_conf, but a replica has its origin in its name. Stream infos hide
 // that KV_conf is a mirror, because clients would otherwise send puts under the log's name.
 //
 // A key's value is read from the log, which reports its damage. The mirror serves watchers, lists of keys and older

@@ -30,7 +30,7 @@ func pick(brokers []string, id geo.CommitLog) string {
 	return brokers[(uint64(h.Sum32())+uint64(max(id.Queue, 0)))%uint64(len(brokers))]
 }
 
-// BrokerFor returns the broker on which to create a log, or "" if the server may choose.
+// BrokerFor returns the broker on which to create a log, or "" if the storage engine may choose.
 func (m *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 	if log, _ := m.Configured.Named(id.Log); !m.Role.SharesStreams() || log.Mode != configs.ModeMultiMaster {
 		return ""

@@ -12,7 +12,7 @@
 //
 //   - A change has no coordinator. The leader of each queue fences it and records an epoch that starts the new
 //     generation. A new leader continues the change.
-//   - No queue accepts a message in a generation until the streams show that all queues have reached it. Generations
+//   - No queue accepts a message in a generation until their definitions show that all queues have reached it. Generations
 //     therefore never overlap, and readers can preserve the order of each key.
 //   - Producers are routed to the previous generation's queues until the new ones exist.
 //   - A removed queue stays fenced and readable.

@@ -5,7 +5,7 @@
 //
 // Each entry of the view carries a Vector with the merge position in every CommitLog, including the entry itself.
 // Merging resumes from the last entry's vector, so a crash neither skips nor duplicates an entry. Like a replica, the
-// view is written with an expected sequence on each message, which rejects a second or stale builder.
+// view is written with an expected offset for each write, which rejects a second or stale builder.
 //
 // The order within a CommitLog is preserved, except for entries that were lost and written again. The order between CommitLogs is
 // undefined, and differs between regions.

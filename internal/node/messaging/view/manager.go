@@ -121,7 +121,7 @@ func (m *Manager) checkpointFile(id geo.CommitLog) string {
 	return filepath.Join(m.Config.Data, id.Stream()+".notes")
 }
 
-// merge builds a log's view while this node leads its stream and has disk space, until ctx is cancelled.
+// merge builds a log's view while this node leads the view and has disk space, until ctx is cancelled.
 func (m *Manager) merge(ctx context.Context, log configs.Log) {
 	id := viewOf(log.Name)
 	view := m.NewLog(id, log)

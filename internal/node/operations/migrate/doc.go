@@ -23,7 +23,7 @@
 //
 // # Concurrency and failure
 //
-// The migration's state is stored with the log's stream, so any leader continues it. One goroutine, Work, writes the
+// The migration's state is stored in the log's definition, so any leader continues it. One goroutine, Work, writes the
 // log; operations change the state and wait. After an error, Work resumes at the end of the log. The source server's
 // credentials exist only in the memory of the node that received them. After a restart the log's status asks for them
 // again.

@@ -23,15 +23,13 @@
 //
 // # Holding acknowledgements
 //
-// The broker takes each acknowledgement from the stream's outbound queue, which covers every way to publish. To refuse
-// a message, it changes the message in the inbound queue so that the server rejects it. A proxy that republishes each
-// message would double the broker's work. A Raft group across regions is unnecessary, because each log has one origin
-// and there is nothing to elect.
+// The log's leader passes each acknowledgement to a publish.Confirmer, which covers every way to publish, and asks it before it
+// stores a message. A proxy that republishes each message would double the broker's work. A Raft group across regions is
+// unnecessary, because each log has one origin and there is nothing to elect.
 //
-// No acknowledgement may bypass the tracker. A standalone broker attaches it before it admits producers. In a cluster,
-// a broker can become a log's leader while its node is still starting, so it attaches the tracker during the server's
-// leader change, before the stream subscribes. geomq's own connection is exempt, because it restores a log before links
-// may read it. The delivery of a delayed message therefore calls Await.
+// No acknowledgement may bypass the tracker. In a cluster, a broker can become a log's leader while its node is still starting, so
+// it gets the tracker before it subscribes to the log's topics. geomq's own publishes are exempt. The delivery of a delayed
+// message therefore calls Await.
 //
 // The acknowledgement of a duplicate waits too, and so does every acknowledgement of a fast-ingest batch. A delayed
 // or transactional message is acknowledged when other regions have it in the log of pending messages, and a commit when

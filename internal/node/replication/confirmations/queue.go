@@ -22,8 +22,8 @@ type queue struct {
 	enabled   atomic.Bool
 	recovered sys.Signal // of the Service
 
-	// sending keeps released acknowledgements in order. Sending one locks a queue of the stream, under which the broker
-	// locks mu. So sending is locked before mu, and mu is not held while acknowledgements are sent.
+	// sending keeps released acknowledgements in order. Sending one may block, and the broker locks mu under
+	// its shard's Writer lock. So sending is locked before mu, and mu is not held while acknowledgements are sent.
 	sending sync.Mutex
 
 	mu      sync.Mutex // guards the fields below

@@ -10,7 +10,7 @@ import (
 )
 
 // maxHeldBytes limits the memory of a CommitLog's held acknowledgements. It is enough for about 80,000 of them. Messages
-// that are already in the stream's bounded queue are still stored and held.
+// that already wait for their commit are still stored and held.
 const maxHeldBytes = 16 << 20
 
 // policy is the configuration of a tracker.

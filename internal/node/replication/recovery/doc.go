@@ -71,8 +71,8 @@
 //
 // # Concurrency and failure
 //
-// One goroutine recovers a log; everything else is safe for concurrent use. In a cluster, only the leader of a log's
-// stream recovers it, after giving the previous leader time to stop, because two concurrent recoveries would start two
+// One goroutine recovers a log; everything else is safe for concurrent use. In a cluster, only a log's
+// leader recovers it, after giving the previous leader time to stop, because two concurrent recoveries would start two
 // epochs. The followers wait until the log is unfenced. If it stays fenced for another reason, such as a full disk, they
 // ask the leader. Broker errors are retried.
 package recovery

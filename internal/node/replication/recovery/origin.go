@@ -48,7 +48,7 @@ type Origin struct {
 	sealer *mirror.Sealer // set while the log is open
 }
 
-// Close resets the log to its state before recovery. Callers that just saw it open continue to use the stream.
+// Close resets the log to its state before recovery. Callers that just saw it open continue to use its stored copy.
 func (origin *Origin) Close() {
 	origin.mu.Lock()
 	defer origin.mu.Unlock()
@@ -62,7 +62,7 @@ func (origin *Origin) Close() {
 	})
 }
 
-// Open recovers the log. In a cluster only the stream's leader does; the other nodes admit their clients once it has
+// Open recovers the log. In a cluster only the log's leader does; the other nodes admit their clients once it has
 // finished. A log is recovered again after each restart of its broker. Open returns false if ctx is cancelled
 // first.
 func (origin *Origin) Open(ctx context.Context) bool {
@@ -132,7 +132,7 @@ func (origin *Origin) openWait() time.Duration {
 	return max(origin.manager.Settings.Current().Broker.OpenWait, logs.StartupWait)
 }
 
-// awaitOpen recovers the log if this node leads its stream, and returns when it is open here or at another broker.
+// awaitOpen recovers the log if this node leads it, and returns when it is open here or at another broker.
 func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	for ctx.Err() == nil {
 		if origin.manager.Role.Writes(ctx, origin.Log) {
@@ -140,7 +140,7 @@ func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 			if err == nil {
 				return true
 			}
-			if errors.Is(err, broker.ErrNoLog) { // a rebuild has removed the stream, which has ended its leader's recovery
+			if errors.Is(err, broker.ErrNoLog) { // a rebuild has removed the log, which has ended its leader's recovery
 				fresh = true
 				if !origin.create(ctx, origin.Store.Placement.BrokerFor(ctx, origin.ID)) {
 					return false
@@ -158,7 +158,7 @@ func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 	return false
 }
 
-// openLeading recovers the log. In a cluster it continues only while this node leads the stream, and first gives the
+// openLeading recovers the log. In a cluster it continues only while this node leads the log, and first gives the
 // previous leader time to notice and stop, because two concurrent recoveries would start two epochs.
 func (origin *Origin) openLeading(ctx context.Context, fresh bool) error {
 	if !origin.manager.Role.SharesStreams() {
@@ -252,7 +252,7 @@ func (origin *Origin) markClosed(ctx context.Context) error {
 	return err
 }
 
-// isClosed reports whether the stream shows that the log has not been recovered yet.
+// isClosed reports whether the log's definition shows that it has not been recovered yet.
 func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, error) {
 	if unclean, err := held.Doubt(ctx); err != nil || unclean != "" { // its leader is about to fence it
 		return err == nil, err
@@ -272,7 +272,7 @@ func (origin *Origin) isClosed(ctx context.Context, held logs.Stored) (bool, err
 // hasIncompleteEpoch reports whether the holes before the latest epoch have yet to be written.
 func hasIncompleteEpoch(extent geo.Extent) bool { return extent.Epochs.Latest().First > extent.Last+1 }
 
-// create retries until the stream exists, creating it on broker home if necessary. A conflict is retried too, since an
+// create retries until the log exists, creating it on broker home if necessary. A conflict is retried too, since an
 // operator may fix it.
 func (origin *Origin) create(ctx context.Context, home string) bool {
 	backoff := sys.Backoff{Min: 200 * time.Millisecond, Max: 5 * time.Second}
@@ -300,7 +300,7 @@ func (origin *Origin) create(ctx context.Context, home string) bool {
 	}
 }
 
-// openLog returns when the log is open, with the error of ctx, or with broker.ErrNoLog. fresh indicates that its stream did not
+// openLog returns when the log is open, with the error of ctx, or with broker.ErrNoLog. fresh indicates that it did not
 // exist before.
 func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 	for {
@@ -329,7 +329,7 @@ func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 	}
 }
 
-// missing reports whether the stream does not exist. ok is false if ctx was cancelled before the broker answered.
+// missing reports whether the log does not exist. ok is false if ctx was cancelled before the broker answered.
 func (origin *Origin) missing(ctx context.Context) (missing, ok bool) {
 	for {
 		_, err := origin.manager.Broker.Lookup(ctx, origin.ID)

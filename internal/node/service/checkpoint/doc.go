@@ -26,8 +26,8 @@
 // WatchTails watches the last offsets of a node's open logs, and reserves offsets ahead of them in each log's
 // checkpoint. After a power cut, the checkpoint bounds the offsets that may have been used.
 //
-// That suffices if a checkpoint reaches the disk within 0.1 s, and an idle log does not jump to more than 300,000 entries per
-// second. watch.go has the calculation. An idle log is not queried if another
+// For a replicated log, that suffices if a checkpoint reaches the disk within 0.1 s, and an idle log does not jump to more than
+// 300,000 entries per second. watch.go has the calculation. An idle log is not queried if another
 // component, such as its sealer or a link's source, has seen its extent in the last two seconds. Neither is a log whose
 // last offset another broker of the cluster reports.
 //

@@ -9,9 +9,9 @@ import (
 // Facts are the origin's local knowledge at the start of recovery.
 type Facts struct {
 	Log geo.CommitLog
-	// Own is the extent of the origin's stream. An empty table is treated as that of a new log.
+	// Own is the extent of the origin's log. An empty table is treated as that of a new log.
 	Own geo.Extent
-	// Fresh is set if the stream did not exist when the broker started, or is empty and was never open. Own is then
+	// Fresh is set if the log did not exist when the broker started, or is empty and was never open. Own is then
 	// empty or zero.
 	Fresh bool
 	// HasAllLogs is set if the data directory has a checkpoint of each log that the region had opened by the time in Unverified, or

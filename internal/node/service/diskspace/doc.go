@@ -10,7 +10,7 @@
 // left only when it exceeds the threshold by Thresholds.Margin, so that logs do not flap.
 //
 // Free space is the smaller of two fractions: that of the file system available to unprivileged processes, and that of
-// the server's limit (Usage.Limit).
+// the broker's limit (Usage.Limit).
 //
 // # Concurrency and failure
 //

@@ -1,7 +1,7 @@
 // Package integrity scrubs the files of a data directory, and repairs those that hold no messages of a log. Packages replication and
 // view repair the logs.
 //
-// [Parts] scrubs all files of the storage engine, and recovers the seals and journals. docs/design/storage.md lists the cases.
+// [Parts] scrubs all files in the directory store, and recovers the seals and journals. docs/design/storage.md lists the cases.
 //
 // A [Checker] is responsible for the files of JetStream and of the node itself. It has two mechanisms:
 //

@@ -54,7 +54,7 @@ type PartsConfig struct {
 	Log      *slog.Logger
 }
 
-// Parts scrubs all files of the storage engine, and recovers the seals and journals. Packages replication and view repair the logs.
+// Parts scrubs all files in the directory store, and recovers the seals and journals. Packages replication and view repair the logs.
 // Call Recover and then Run.
 type Parts struct {
 	cfg   PartsConfig

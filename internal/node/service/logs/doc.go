@@ -1,4 +1,4 @@
-// Package logs gives a node's features access to the region's logs: the broker's streams (Store, Stored), the records
+// Package logs gives a node's features access to the region's logs: the broker's copies (Store, Stored), the records
 // stored beside them (Records), and the reason for each offset that has no entry.
 //
 //	held, err := store.Lookup(ctx, id)
@@ -11,7 +11,7 @@
 // # Leadership
 //
 // A log has one writer at a time, which depends on the region's topology. A single broker writes all logs
-// (StandaloneRole). In a cluster, the leader of a log's stream writes it (ClusterRole). Among standalone brokers, the
+// (StandaloneRole). In a cluster, a log's leader writes it (ClusterRole). Among standalone brokers, the
 // elected master writes all logs. Features ask the [Role], and are independent of the topology.
 //
 // The Role's answers may be briefly stale: two nodes can both act as the writer for a second, and the log's fence and
@@ -72,7 +72,7 @@
 //
 // # Concurrency and failure
 //
-// The package is safe for concurrent use. No stream state is cached: each call queries the broker, so a Stored remains
+// The package is safe for concurrent use. No state of a log is cached: each call queries the broker, so a Stored remains
 // valid when its log's leader changes. Broker errors are translated to those that links act on, such as
 // mirror.ErrNoLog.
 //

@@ -17,7 +17,7 @@ import (
 	"geomq/internal/node/service/ledger"
 )
 
-// LedgerStream is the stream that stores the ledger.
+// LedgerStream is the ledger's stream name in a backup.
 var LedgerStream = logstore.JournalStream(ledgerJournal)
 
 // These parts store the journals.
@@ -123,7 +123,7 @@ func stored(r logstore.Record) ledger.Stored {
 	return ledger.Stored{Seq: r.Seq, Key: r.Key, Data: r.Data}
 }
 
-// retire copies entries to the ledger and then removes them from the log's stream. Existing ledger records are not
+// retire copies entries to the ledger and then removes them from the log. Existing ledger records are not
 // changed. Records of an internal log are only removed, since they are not user messages and cannot be republished.
 func (r *Records) retire(ctx context.Context, log Stored, taken geo.Range, reason string) error {
 	if log.ID().Log.Internal() {

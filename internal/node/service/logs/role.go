@@ -46,7 +46,7 @@ type Role interface {
 	// WhileWriter runs work for a log that this node writes, and waits for it. If other brokers can take over or change
 	// the log, it cancels work once one has taken over, or once outdated returns true.
 	WhileWriter(ctx context.Context, log *Log, outdated func() bool, work func(context.Context))
-	// StreamLeader returns the broker that leads the stream through which b serves a log. It makes no network calls.
+	// StreamLeader returns the broker that leads a log, as far as b knows. It makes no network calls.
 	StreamLeader(b *broker.Broker, log geo.CommitLog) (name string, known bool)
 	// Reserve durably reserves the epochs, and some offsets after last, for the log. It blocks until the reservation
 	// would survive the loss of this node.

@@ -28,30 +28,30 @@ type (
 		Range  geo.Range
 		description
 	}
-	// PullBack means to fetch entries into the origin's fenced stream until it ends at Through. Entries must be on disk
+	// PullBack means to fetch entries into the origin's fenced log until it ends at Through. Entries must be on disk
 	// before an epoch table that depends on them is recorded.
 	PullBack struct {
 		// From are the holders that have everything up to Through, in order of preference.
 		From []geo.Region
-		// First is the first offset to fetch. If Table is nil, it directly follows the stream's end.
+		// First is the first offset to fetch. If Table is nil, it directly follows the log's end.
 		//
 		// Otherwise no holder has that offset any more, because retention removed everything before First. The caller
-		// then empties the stream (trims it to its end + 1), records Table, and skips to First−1. In this order,
+		// then empties the log (trims it to its end + 1), records Table, and skips to First−1. In this order,
 		// recovery can restart after an interruption at any point. If retention has removed everything, Through is
 		// First−1 and there is nothing to fetch.
 		Table          geo.Epochs
 		First, Through geo.Offset
 		description
 	}
-	// NewEpoch means to move Retire to the ledger, record Table, and skip Skip, in this order. The stream must be
+	// NewEpoch means to move Retire to the ledger, record Table, and skip Skip, in this order. The log must be
 	// fsynced before Table is recorded.
 	NewEpoch struct {
-		// Epoch is the new epoch, the last in Table. Table extends the stream's current table.
+		// Epoch is the new epoch, the last in Table. Table extends the log's current table.
 		Epoch geo.Epoch
 		Table geo.Epochs
 		// Retire are the origin's entries that an epoch unknown to it has excluded. It is usually empty.
 		Retire geo.Ranges
-		// Skip are the offsets after the stream's end that become holes. It may be empty.
+		// Skip are the offsets after the log's end that become holes. It may be empty.
 		Skip geo.Range
 		// Missing are offsets of earlier epochs that no reachable region has, and that no epoch explains. It is usually
 		// empty.
@@ -76,8 +76,8 @@ type (
 		description
 	}
 	// Rebuild means to fetch the offsets Missing, which are missing in the middle of the log, from other regions. If Diverged is
-	// set, that cannot be done in place: save the entries at Keep in the ledger, delete the stream and its seals, and create an empty
-	// one. After an interruption, either the decision is made again, or the stream is gone and everything is fetched.
+	// set, that cannot be done in place: save the entries at Keep in the ledger, delete the log and its seals, and create an empty
+	// one. After an interruption, either the decision is made again, or the log is gone and everything is fetched.
 	Rebuild struct {
 		Missing, Keep geo.Ranges
 		// Diverged are the offsets at which other regions have other entries, or zero. The origin's entries there stay
@@ -88,7 +88,7 @@ type (
 		description
 	}
 	// PutBack means to append the entries that a Rebuild saved, at their original offsets. First, the caller records
-	// Table unless it is nil, and skips from the stream's end to Range.
+	// Table unless it is nil, and skips from the log's end to Range.
 	PutBack struct {
 		Table geo.Epochs
 		Range geo.Range

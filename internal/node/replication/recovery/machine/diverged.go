@@ -32,7 +32,7 @@ func (m *Machine) compare() (Compare, bool) {
 	return Compare{}, false
 }
 
-// hasOriginalEntries reports whether the stream is as the Machine found it.
+// hasOriginalEntries reports whether the log is as the Machine found it.
 func (m *Machine) hasOriginalEntries() bool { return !m.pulled && m.holes.last == 0 }
 
 // yield returns a Rebuild that replaces the origin's diverged entries, or a Wait for the regions that have to confirm it.

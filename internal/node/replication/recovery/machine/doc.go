@@ -41,7 +41,7 @@
 //	PutBack   append                ▶ PutBackDone
 //	Open      admit producers
 //
-// If Machine.NeedsScan is true, the caller first scans its stream for gaps and sends ScanResult.
+// If Machine.NeedsScan is true, the caller first scans its log for gaps and sends ScanResult.
 //
 // A tail is intact only if the log has been open since the event that made it doubtful. The caller therefore keeps a
 // durable flag per log. It sets the flag once the log is open, and clears it before executing a decision while

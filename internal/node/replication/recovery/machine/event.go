@@ -36,7 +36,7 @@ type (
 		Region geo.Region
 		Reason string
 	}
-	// PulledBack reports that a PullBack has completed. Own is the stream's new extent.
+	// PulledBack reports that a PullBack has completed. Own is the log's new extent.
 	PulledBack struct{ Own geo.Extent }
 	// PullFailed reports that a PullBack did not complete.
 	PullFailed struct {
@@ -46,12 +46,12 @@ type (
 		// origin's.
 		Contradicts bool
 		Reason      string
-		// Own is the stream's current extent.
+		// Own is the log's current extent.
 		Own geo.Extent
 	}
-	// Executed reports that a NewEpoch or Finish has completed. Own is the stream's new extent.
+	// Executed reports that a NewEpoch or Finish has completed. Own is the log's new extent.
 	Executed struct{ Own geo.Extent }
-	// ScanResult is the result of scanning the origin's stream and records. It is sent when Machine.NeedsScan is true,
+	// ScanResult is the result of scanning the origin's log and records. It is sent when Machine.NeedsScan is true,
 	// and after a WriteOff or Rebuild.
 	ScanResult struct {
 		Own geo.Extent
@@ -64,7 +64,7 @@ type (
 		// Refused is the reason why a WriteOff or Rebuild failed. The log is then unchanged.
 		Refused string
 	}
-	// PutBackDone reports that a PutBack has ended. Own is the stream's new extent. If it has not grown, the remaining
+	// PutBackDone reports that a PutBack has ended. Own is the log's new extent. If it has not grown, the remaining
 	// entries stay in the ledger.
 	PutBackDone struct{ Own geo.Extent }
 	// Compared reports the result of a Compare: the highest offset with equal entries, and the lowest with different ones. Each

@@ -28,7 +28,7 @@ func (m *Machine) floor() geo.Offset {
 	return floor
 }
 
-// highestRecorded returns the highest offset of which the origin's stream or a responding region has a record.
+// highestRecorded returns the highest offset of which the origin's log or a responding region has a record.
 func (m *Machine) highestRecorded() geo.Offset {
 	highest := max(m.own.Last, m.holes.last, m.table.Latest().First-1)
 	for _, h := range m.holders {

@@ -9,7 +9,7 @@ import (
 
 // Damage can leave a hole in the middle of a log. If other regions have the entries, the caller restores them in place.
 
-// scanState is the result of scanning the origin's stream and records.
+// scanState is the result of scanning the origin's log and records.
 type scanState struct {
 	done bool
 	// missing are the unexplained gaps.
@@ -19,12 +19,12 @@ type scanState struct {
 	kept          []Kept
 	// left is the reason why the gaps cannot be repaired.
 	left string
-	// first, last and epochs describe the stream before it was deleted.
+	// first, last and epochs describe the log before it was deleted.
 	first, last geo.Offset
 	epochs      geo.Epochs
 }
 
-// onScan records a scan. If the stream was deleted, it remembers the old start and epochs, which the new stream does
+// onScan records a scan. If the log was deleted, it remembers the old start and epochs, which the new log does
 // not have.
 func (m *Machine) onScan(e ScanResult) {
 	s := &m.holes
@@ -50,7 +50,7 @@ func (m *Machine) onScan(e ScanResult) {
 	m.setOwn(e.Own)
 }
 
-// NeedsScan reports whether the caller must scan the origin's stream for gaps. This is needed once if the tail may be
+// NeedsScan reports whether the caller must scan the origin's log for gaps. This is needed once if the tail may be
 // lost.
 func (m *Machine) NeedsScan() bool { return m.uncleanReason != "" && !m.holes.done && !m.made }
 
@@ -119,7 +119,7 @@ func (m *Machine) rebuild() Rebuild {
 	return Rebuild{Missing: m.holes.missing, Keep: keep, From: regions(from), description: m.describeRebuild()}
 }
 
-// putBack returns a PutBack if the next entry is one that was saved. It may start an epoch that the new stream does not
+// putBack returns a PutBack if the next entry is one that was saved. It may start an epoch that the new log does not
 // have yet.
 func (m *Machine) putBack() (PutBack, bool) {
 	known := m.table

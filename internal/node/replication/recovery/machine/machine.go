@@ -227,7 +227,7 @@ func (m *Machine) finish(through geo.Offset) Finish {
 
 func (m *Machine) open() Open { return Open{m.describeOpen()} }
 
-// setOwn records the extent of the origin's stream.
+// setOwn records the extent of the origin's log.
 func (m *Machine) setOwn(own geo.Extent) {
 	if len(own.Epochs) == 0 {
 		own.Epochs = geo.FirstEpochs()
