@@ -34,5 +34,5 @@ logs:
       max_age: 7d
       max_bytes: 10GiB
     # async acknowledges once a message is in the page cache, which survives a crash
-    # of the process. sync waits for the disk, which also survives a power failure.
+    # of the process. sync, the default, waits for the disk, which also survives a power failure.
     flush: async

@@ -1,4 +1,4 @@
-# One node whose log has four queues: for more throughput than one stream, or one
+# One node whose log has four queues: for more throughput than one queue, or one
 # ordered consumer, can handle.
 #
 #   geomq config check queues.yaml

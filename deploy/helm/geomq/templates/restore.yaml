@@ -19,7 +19,7 @@ spec:
   {{- include "geomq.claim" $ | nindent 2 }}
 {{- end }}
 ---
-# One process restores all brokers, because they must agree on the placement of streams.
+# One process restores all brokers, because they must agree on the placement of logs and streams.
 apiVersion: batch/v1
 kind: Job
 metadata:
