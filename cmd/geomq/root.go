@@ -61,7 +61,7 @@ func (a *app) report(cmd *cobra.Command, err error) {
 func newRoot(a *app) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "geomq",
-		Short: "Active-active, multi-region messaging on NATS JetStream",
+		Short: "Active-active, multi-region messaging for NATS and RocketMQ clients",
 		Long: `geomq is an active-active, multi-region messaging service. Producers publish to
 their nearest region, and each log is replicated to the other regions with the
 same offsets.

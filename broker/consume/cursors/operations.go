@@ -175,7 +175,7 @@ func (p *leader) do(ctx context.Context, operation func() error) error {
 	case <-ctx.Done():
 		return context.Cause(ctx)
 	case <-time.After(jsapi.Timeout):
-		return fmt.Errorf("write to the stream %s: %w", jsapi.CursorsStream, context.DeadlineExceeded)
+		return fmt.Errorf("store the consumer's state: %w", context.DeadlineExceeded)
 	}
 }
 

@@ -25,9 +25,9 @@ const (
 
 // Earlier releases stored geomq's own data in these streams, and backups keep their names.
 const (
-	// CursorsStream holds the state of the cursors of all consumer groups in a region.
+	// CursorsStream holds the state of a region's cursors in data directories of 0.5.0.
 	CursorsStream = "GEOMQ-CURSORS"
-	// SharedSeals holds the seals of all replicated logs in a cluster.
+	// SharedSeals holds the seals of a cluster's replicated logs in data directories of 0.5.0.
 	SharedSeals = "GEOMQ-SEALS"
 	// SealsPrefix starts the name of every stream that holds the seals of one log.
 	SealsPrefix = SharedSeals + "-"

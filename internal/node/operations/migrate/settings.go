@@ -99,7 +99,7 @@ var rules = map[string]rule{
 		return when(f.stream.ConsumerLimits != jetstream.StreamConsumerLimits{}, "new consumers of the log do not inherit these limits; set them in each consumer")
 	}},
 	"compression": {warn: func(f preflight) string {
-		return when(f.stream.Compression != jetstream.NoCompression, "the log is stored uncompressed; allow for %s on each broker", megabytes(f.state.Bytes))
+		return when(f.stream.Compression != jetstream.NoCompression && f.log.Uncompressed, "the log is stored uncompressed; allow for %s on each broker", megabytes(f.state.Bytes))
 	}},
 	"num_replicas": {warn: func(f preflight) string {
 		return when(f.stream.Replicas > 1 && f.log.Mode != configs.ModeSync, "the stream has %d replicas, and the log acknowledges a message that one broker has stored; for a quorum, use three brokers and mode: sync", f.stream.Replicas)

@@ -64,7 +64,7 @@ func TestSettingsCauseErrorsOrWarnings(t *testing.T) {
 		`{"newer":true}`:                            "newer",
 	} {
 		f := preflight{
-			log:   configs.Log{Topics: []geo.Topic{"sales.>"}, DedupeWindow: 2 * time.Minute},
+			log:   configs.Log{Topics: []geo.Topic{"sales.>"}, DedupeWindow: 2 * time.Minute, Uncompressed: true},
 			state: jetstream.StreamState{Consumers: 2}, maxSize: 1 << 20,
 		}
 		for _, into := range []any{&f.stream, &f.settings} {
@@ -79,6 +79,14 @@ func TestSettingsCauseErrorsOrWarnings(t *testing.T) {
 		if got != want {
 			t.Errorf("%s: got %q, want %q", config, got, want)
 		}
+	}
+}
+
+func TestCompressedStreamNeedsNoWarningByDefault(t *testing.T) {
+	f := preflight{maxSize: 1 << 20, settings: map[string]json.RawMessage{"compression": []byte(`"s2"`)}}
+	f.stream.Compression = jetstream.S2Compression
+	if got := warnedSettings(f); got != "" {
+		t.Errorf("got warnings for %q", got)
 	}
 }
 
