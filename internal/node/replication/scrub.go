@@ -116,6 +116,7 @@ func (c *Copy) scrubs() bool { return c.manager.ScrubLimiter != nil && !c.ID.Com
 // Scrub scrubs the log's sealed blocks until ctx is cancelled. It starts a new Scrubber after each pause, because a
 // rebuild invalidates the earlier results.
 func (c *Copy) Scrub(ctx context.Context) {
+	defer c.setScrubber(nil) // its findings would otherwise outlast the repair by the next leader
 	for c.scrubs() && ctx.Err() == nil {
 		asked := c.pauseRequested()
 		if !c.waitOutPause(ctx, ofScrub) {
@@ -132,9 +133,7 @@ func (c *Copy) scrubOne(ctx context.Context) {
 		Log: c.ID, Region: c.Region, Held: stored, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: sealRepairer{c}, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Tuning.Dialer(c.ID), Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
-	c.mu.Lock()
-	c.scrubber = scrubber
-	c.mu.Unlock()
+	c.setScrubber(scrubber)
 	var reporting sync.WaitGroup
 	reporting.Go(func() { c.reportCorruption(ctx, scrubber) })
 	scrubber.Run(ctx)
@@ -158,6 +157,12 @@ func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 			}
 		}
 	}
+}
+
+func (c *Copy) setScrubber(scrubber *scrub.Scrubber) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.scrubber = scrubber
 }
 
 // lastScrubber returns the newest Scrubber, or nil.
