@@ -3,7 +3,9 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"regexp"
 	"slices"
+	"strconv"
 	"sync"
 	"testing"
 	"time"
@@ -16,6 +18,7 @@ import (
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -102,6 +105,25 @@ func consumeUntilDone(ctx context.Context, c jetstream.Consumer, work func(jetst
 	}
 }
 
+// awaitReportedSkips waits until eu-west's events report a total of skipped copies in ORDERS@us-east. Each covers only a few seconds.
+func (w *deployment) awaitReportedSkips(at geo.Region, want int) {
+	w.t.Helper()
+	report := regexp.MustCompile(`skips (\d+) entr(y|ies) of ORDERS@us-east`)
+	testkit.Await(w.t, startTimeout, func(context.Context) error {
+		found, _ := w.events(at, "eu-west", nil)
+		total := 0
+		for _, e := range found {
+			if match := report.FindStringSubmatch(e.Text); match != nil {
+				total += must.Get(strconv.Atoi(match[1]))(w.t)
+			}
+		}
+		if total != want {
+			return fmt.Errorf("%s shows %d skipped copies, want %d", at, total, want)
+		}
+		return nil
+	})
+}
+
 // Producers retry in eu-west the messages that us-east stored before it failed. eu-west has some of the originals, and
 // gets the rest when us-east returns. In both cases the group skips the duplicates of acknowledged messages. It does
 // not skip those still in flight, or a different message with the same ID.
@@ -135,7 +157,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	w.startMember("eu-west", "ORDERS@us-east", did, "")
 	did.await(t, 90+30+1)
 	w.awaitPart("eu-west", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Repeats == 29 && p.Floor == 90 })
-	w.awaitEvent("eu-west", "eu-west", "skips 29 entries of ORDERS@us-east")
+	w.awaitReportedSkips("eu-west", 29)
 
 	w.start("us-east")
 	w.await("us-east")
@@ -146,7 +168,7 @@ func TestGroupSkipsCrossRegionDuplicates(t *testing.T) {
 	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Repeats == 59 && p.Floor == 150 && p.Region == "us-east" })
 	w.send("us-east", makeIDs("new", 1, 10, 1))
 	did.await(t, 90+60+1+10)
-	w.awaitEvent("us-east", "eu-west", "skips 30 entries of ORDERS@us-east")
+	w.awaitReportedSkips("us-east", 29+30)
 	did.mu.Lock()
 	for id, places := range did.done {
 		if len(places) != 1 {
