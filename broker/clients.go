@@ -48,8 +48,14 @@ func (b *Broker) Block(topics []geo.Topic) error {
 }
 
 // SetDeposed says whether this broker has lost the lease of its region's master. Publishes that were accepted before Block, and have
-// waited for a stalled disk, then get no acknowledgement, because the next master does not have them.
-func (b *Broker) SetDeposed(deposed bool) { b.deposed.Store(deposed) }
+// waited for a stalled disk, are then dropped. Those that are already being written get no acknowledgement, because the next master
+// does not have them.
+func (b *Broker) SetDeposed(deposed bool) {
+	b.deposed.Store(deposed)
+	if deposed {
+		b.store.DiscardQueued()
+	}
+}
 
 // OwnStreams lists the streams that clients, including teams, have created in this region.
 func (b *Broker) OwnStreams(ctx context.Context) ([]tenants.ClientStream, error) {

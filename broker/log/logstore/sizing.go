@@ -49,3 +49,11 @@ func (s *Store) Queued() int64 {
 	}
 	return 0
 }
+
+// DiscardQueued drops the publishes to single copies that wait for the disk, without a reply. Other changes that wait with them
+// fail with a temporary error.
+func (s *Store) DiscardQueued() {
+	if e := s.engine.Load(); e != nil {
+		e.DiscardQueued()
+	}
+}

@@ -135,3 +135,12 @@ func (e *Engine) AwaitProducers(ctx context.Context) {
 		}
 	}
 }
+
+// DiscardQueued drops the changes to this broker's single copies that have not been written yet. Their outcome is reported as unknown.
+func (e *Engine) DiscardQueued() {
+	r, _ := e.replica(soloShard(e.cfg.Broker))
+	if r == nil {
+		return
+	}
+	r.driver.(*shard.Solo).Discard()
+}

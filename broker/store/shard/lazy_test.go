@@ -1,6 +1,7 @@
 package shard
 
 import (
+	"errors"
 	"maps"
 	"path"
 	"slices"
@@ -133,5 +134,25 @@ func TestPeekSeesUncheckpointedPartsAndChangesNothing(t *testing.T) {
 	}
 	if want := (map[geo.CommitLog]string{orders: "", later: "v"}); !maps.Equal(found, want) || !slices.Equal(disk.Files(), files) {
 		t.Errorf("found %v, want %v; the files were %q, and are %q", found, want, files, disk.Files())
+	}
+}
+
+func TestDiscardDropsTheBatchesThatWait(t *testing.T) {
+	s, _, _ := openLazy(t, 1)
+	publish(t, s, audit, 1)
+	var outcome error
+	w := s.Writer()
+	w.Lock()
+	w.Tail(audit).Append(message(2, "a", "m2"))
+	w.After(func(err error) { outcome = err })
+	w.Unlock()
+
+	s.Discard()
+	check(t, s.Process())
+	if !errors.Is(outcome, ErrUnknown) {
+		t.Errorf("the outcome is %v", outcome)
+	}
+	if next := inspect(s, audit, (*Tail).Next); next != 2 {
+		t.Errorf("the next offset is %d, want 2", next)
 	}
 }

@@ -3,6 +3,7 @@ package shard
 import (
 	"context"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"go.etcd.io/raft/v3/raftpb"
@@ -22,6 +23,8 @@ const (
 type Solo struct {
 	*Shard
 	syncDue bool
+	// discardDue is set by Discard, on any goroutine.
+	discardDue atomic.Bool
 }
 
 // OpenSolo opens or creates a shard with one copy, and replays its WAL.
@@ -88,8 +91,29 @@ func (s *Solo) Tick(now time.Time) {
 	s.syncDue = true
 }
 
+// Discard has the batches dropped that have not been written yet, as at a change of leader. It does not wait for the shard's loop,
+// which may be waiting for the disk.
+func (s *Solo) Discard() {
+	s.discardDue.Store(true)
+	s.Wake()
+}
+
+func (s *Solo) discard() {
+	w := s.Writer()
+	w.Lock()
+	queued := w.Queued()
+	w.Unlock()
+	if queued > 0 {
+		s.Resign()
+		s.Lead(soloTerm)
+	}
+}
+
 // Process commits the batches that are waiting.
 func (s *Solo) Process() error {
+	if s.discardDue.Swap(false) {
+		s.discard()
+	}
 	if s.syncDue {
 		s.syncDue = false
 		if err := s.wal.Sync(); err != nil {

@@ -145,8 +145,8 @@ func (m *Member) onAction(a vote.Action) {
 			return
 		}
 	case vote.Fence:
-		m.Broker.SetDeposed(true)
 		m.blocked()
+		m.Broker.SetDeposed(true)
 		m.roles.cancelMaster() // Run may be waiting for the disk, and other regions must stop reading from this node
 	}
 	select {
