@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"syscall"
 
 	"github.com/klauspost/compress/s2"
@@ -78,8 +79,11 @@ func (f Files) hashOf(number uint32) *highwayhash.Digest64 {
 }
 
 // Read reads a block file.
-func (f Files) Read(number uint32) (*Block, error) {
-	data, err := ReadFile(f.Path(number))
+func (f Files) Read(number uint32) (*Block, error) { return f.ReadIn(f.msgs(), number) }
+
+// ReadIn is like Read for a block file in another directory, such as the one that an interrupted purge has left.
+func (f Files) ReadIn(msgs string, number uint32) (*Block, error) {
+	data, err := ReadFile(filepath.Join(msgs, filepath.Base(f.Path(number))))
 	if err != nil {
 		return nil, err
 	}

@@ -193,3 +193,17 @@ func TestMetaWithFlippedBitIsTakenFromItsCopy(t *testing.T) {
 		t.Errorf("with a copy, the limit is %d", meta.Config.MaxBytes)
 	}
 }
+
+// A purge writes its new directory, moves the old one away, and then renames the new one.
+func TestInterruptedPurgeIsReadFromItsNewDirectory(t *testing.T) {
+	t.Parallel()
+	w := newStream(t, jetstream.NoCompression)
+	w.publish(3)
+	must.NoError(t, w.Purge(t.Context()))
+	natstest.Stop(w.server)
+	must.NoError(t, os.Remove(filepath.Join(w.dir, "msgs", "index.db")))
+	must.NoError(t, os.Rename(filepath.Join(w.dir, "msgs"), filepath.Join(w.dir, "__new_msgs__")))
+	if files, lines := w.scan(); files.Offsets != (geo.Range{First: 4, Last: 3}) || len(lines) > 0 || files.Corrupt {
+		t.Errorf("the stream has %+v", files.Contents)
+	}
+}

@@ -97,7 +97,7 @@ func (f *Files) read(ctx context.Context, number uint32) (*blockfile.Block, erro
 	if ctx.Err() != nil {
 		return nil, context.Cause(ctx)
 	}
-	return blockfile.Files(filepath.Dir(f.msgs)).Read(number)
+	return blockfile.Files(filepath.Dir(f.msgs)).ReadIn(f.msgs, number)
 }
 
 // Scan reads all files in the directory of a stream, and passes the size of each block file to progress. In a compacted stream,
