@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"geomq/broker/log/logstore"
+	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade/patches"
 	"geomq/geo"
@@ -81,6 +82,9 @@ type Host interface {
 // the region have done so. The caller must hold the directory's lock.
 func Convert(ctx context.Context, cfg Config, host Host) error {
 	began := time.Now()
+	if err := cfg.checkMembers(); err != nil {
+		return err
+	}
 	cfg.reportWaiting("the node converts the data of an earlier release, for which all brokers of its cluster must run this one; its log shows the progress")
 	if err := begin(cfg.Data, cfg.StoppedCleanly); err != nil {
 		return err
@@ -97,7 +101,17 @@ func Convert(ctx context.Context, cfg Config, host Host) error {
 		return err
 	}
 	cfg.Log.Info("converted the data of the earlier release", "took", time.Since(began).Round(time.Millisecond).String())
-	return commit(cfg.Data)
+	return cfg.commit(c.rounds.current)
+}
+
+// checkMembers fails if the rounds would not wait for every broker of the earlier release's cluster.
+func (c *Config) checkMembers() error {
+	members := datadir.MetaMembers(c.Data)
+	if members <= max(c.Brokers, 1) {
+		return nil
+	}
+	return fmt.Errorf("the cluster had %d brokers, but broker.brokers is %d, so the logs of the others would be lost; set broker.brokers to %[1]d "+
+		"on all of them, and start them all; to do without a broker, first remove it with the earlier release", members, c.Brokers)
 }
 
 // conversion is one call of Convert.
@@ -171,6 +185,9 @@ func (c *conversion) runRound(ctx context.Context) error {
 		return err
 	}
 	if err := c.prepare(p); err != nil {
+		return err
+	}
+	if err := c.writeReceipt(r, p); err != nil {
 		return err
 	}
 	return c.rounds.finish(ctx, r, record{Step: prepared})
@@ -360,19 +377,33 @@ func (c *conversion) applyPatches(ctx context.Context, p *plan) error {
 func (c *conversion) prepare(p *plan) error {
 	for _, source := range c.sources(p) {
 		id, notLog := geo.ParseLogOrView(source.Name)
-		if notLog != nil || c.cfg.TailLost == nil || !p.lacksTail(source.Name) {
+		if notLog != nil || !p.lacksTail(source.Name) {
 			continue
 		}
-		if err := c.cfg.TailLost(id); err != nil {
-			return fmt.Errorf("record that %s has lost its newest entries: %w", id, err)
-		}
-	}
-	if c.cfg.Prepare != nil {
-		if err := c.cfg.Prepare(); err != nil {
+		if err := c.cfg.reportTailLost(id); err != nil {
 			return err
 		}
 	}
-	return createPlaceholder(c.cfg.Data)
+	return c.cfg.refuseEarlierReleases()
+}
+
+func (c *Config) reportTailLost(id geo.CommitLog) error {
+	if c.TailLost == nil {
+		return nil
+	}
+	if err := c.TailLost(id); err != nil {
+		return fmt.Errorf("record that %s has lost its newest entries: %w", id, err)
+	}
+	return nil
+}
+
+func (c *Config) refuseEarlierReleases() error {
+	if c.Prepare != nil {
+		if err := c.Prepare(); err != nil {
+			return err
+		}
+	}
+	return createPlaceholder(c.Data)
 }
 
 // forEach makes up to importWorkers calls at once. It returns the first error, which cancels the others.

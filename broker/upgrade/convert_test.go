@@ -101,6 +101,15 @@ func (h soloHost) Start(context.Context) (*logstore.Store, error) { return h.sto
 func (h soloHost) Join(ctx context.Context) error                 { return h.store.Start(ctx) }
 func (h soloHost) Stop() error                                    { return h.store.Stop() }
 
+var errHost = errors.New("the host has failed")
+
+// failingHost starts nothing.
+type failingHost struct{ Host }
+
+func (*failingHost) Start(context.Context) (*logstore.Store, error)       { return nil, errHost }
+func (*failingHost) Restart(context.Context, bool) (*jsapi.Client, error) { return nil, errHost }
+func (*failingHost) Stop() error                                          { return nil }
+
 type noProducers struct{ logstore.Producers }
 
 func newStore(data string) *logstore.Store {
@@ -127,7 +136,7 @@ func (b *oldBroker) convert(cfg Config) error {
 func (b *oldBroker) converted(cfg Config) *logstore.Store {
 	must.NoError(b.t, b.convert(cfg))
 	must.NoError(b.t, RemoveFiles(b.data))
-	if must.Get(Pending(b.data))(b.t) || len(oldStreams(b.data)) > 0 || !datadir.HasStreams(b.data) {
+	if must.Get(Pending(b.data))(b.t) || len(must.Get(oldStreams(b.data))(b.t)) > 0 || !datadir.HasStreams(b.data) {
 		b.t.Error("the directory still has old streams, or none for which 0.5.0 would check its topology")
 	}
 	store := newStore(b.data)

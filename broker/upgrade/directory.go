@@ -27,10 +27,12 @@ import (
 //  1. Create the file "converting" in the engine's directory. The old streams are authoritative. After a crash, the next start
 //     continues the conversion, and the earlier release may also run again.
 //  2. When all logs of the region are imported, call Config.Prepare, and create the placeholder. Earlier releases now refuse the
-//     directory.
-//  3. When all brokers have done so, rename the file to "converted". From now on, the engine is authoritative.
-//  4. Remove the old streams: their files, or in a cluster first their assignments, for which JetStream has to run.
-//  5. Remove "converted". After a crash before that, the next start repeats step 4.
+//     directory. Write a receipt for the imported streams into "converting".
+//  3. When all brokers have done so, set aside the old streams for which the directory has no receipt of that round. After a crash,
+//     the next start finds the same round committed, and continues.
+//  4. Rename the file to "converted". From now on, the engine is authoritative, and the remaining old streams are redundant.
+//  5. Remove them: their files, or in a cluster first their assignments, for which JetStream has to run.
+//  6. Remove "converted". After a crash before that, the next start repeats step 5.
 const (
 	convertingFile = "converting"
 	convertedFile  = "converted"
@@ -52,19 +54,23 @@ func exists(path string) bool {
 // isOld reports whether a JetStream stream is one in which earlier releases stored geomq's own data.
 func isOld(stream string) bool { return logstore.IsOwn(stream) }
 
-func oldStreams(data string) []datadir.Store {
-	return slices.DeleteFunc(datadir.AppStreams(data), func(dir datadir.Store) bool { return !isOld(dir.Name()) })
+func oldStreams(data string) ([]datadir.Store, error) {
+	all, err := datadir.AppStreams(data)
+	if err != nil {
+		return nil, fmt.Errorf("list the streams: %w", err)
+	}
+	return slices.DeleteFunc(all, func(dir datadir.Store) bool { return !isOld(dir.Name()) }), nil
 }
 
 // Pending reports whether a data directory has to be converted.
 func Pending(data string) (bool, error) {
-	old := oldStreams(data)
+	old, unlisted := oldStreams(data) // that must not stop a broker whose logs are in the engine
 	files, err := os.ReadDir(logstore.Dir(data))
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return false, err
 	case len(files) == 0:
-		return len(old) > 0, nil
+		return len(old) > 0, unlisted
 	case exists(marker(data, convertingFile)):
 		return true, nil
 	case exists(marker(data, convertedFile)):
@@ -108,8 +114,12 @@ func Definitions(data string) (map[geo.CommitLog]*server.StreamConfig, error) {
 	if InEngine(data) {
 		return logstore.Definitions(data)
 	}
+	old, err := oldStreams(data)
+	if err != nil {
+		return nil, err
+	}
 	all := map[geo.CommitLog]*server.StreamConfig{}
-	for _, dir := range oldStreams(data) {
+	for _, dir := range old {
 		id, notLog := geo.ParseLogOrView(dir.Name())
 		if notLog != nil {
 			continue
@@ -128,7 +138,8 @@ func Definitions(data string) (map[geo.CommitLog]*server.StreamConfig, error) {
 
 // OldBytes returns the size of the old streams.
 func OldBytes(data string) (size int64) {
-	for _, dir := range oldStreams(data) {
+	old, _ := oldStreams(data) // the conversion reports it
+	for _, dir := range old {
 		size += filestore.Size(string(dir))
 	}
 	return size
@@ -145,23 +156,28 @@ func createPlaceholder(data string) error {
 	return nil
 }
 
-// commit takes step 3.
-func commit(data string) error {
-	if err := os.Rename(marker(data, convertingFile), marker(data, convertedFile)); err != nil {
-		return err
+// hasCommitted reports whether a data directory is between steps 4 and 6.
+func hasCommitted(data string) (bool, error) {
+	_, err := os.Lstat(marker(data, convertedFile))
+	if errors.Is(err, fs.ErrNotExist) {
+		return false, nil
 	}
-	return sys.Fsync(logstore.Dir(data))
+	return err == nil, err
 }
 
 // RemoveFiles removes the old streams of a converted data directory. A standalone broker calls it before its server starts.
 func RemoveFiles(data string) error {
-	if !exists(marker(data, convertedFile)) {
-		return nil
+	if committed, err := hasCommitted(data); !committed {
+		return err
 	}
 	if err := sys.Fsync(logstore.Dir(data)); err != nil { // the process that renamed the file may have been killed
 		return err
 	}
-	for _, dir := range oldStreams(data) {
+	old, err := oldStreams(data)
+	if err != nil {
+		return err
+	}
+	for _, dir := range old {
 		if err := errors.Join(os.RemoveAll(spareOf(data, dir.Name())), os.RemoveAll(string(dir))); err != nil {
 			return fmt.Errorf("remove a stream that has been converted: %w", err)
 		}
@@ -181,8 +197,8 @@ func Finish(ctx context.Context, data string, api *jsapi.Client) error {
 	if err := createPlaceholder(data); err != nil {
 		return err
 	}
-	if !exists(marker(data, convertedFile)) {
-		return nil
+	if committed, err := hasCommitted(data); !committed {
+		return err
 	}
 	if err := api.Await(ctx, "the removal of the converted streams", func() error { return removeAssignments(ctx, api) }); err != nil {
 		return fmt.Errorf("remove the converted streams: %w", err)

@@ -12,6 +12,7 @@
 // of which it has the best copy. The others fill in its damage, and what no copy has stays damage. Consumers become cursors.
 // Package patches corrects the entries that the earlier release could not repair. Clients' own streams stay with JetStream.
 //
-// The old streams are removed only after all brokers have imported and verified theirs. Until a broker is prepared for that, the
-// earlier release can run in its directory again. directory.go has the states of a directory, and rounds.go those of a region.
+// The old streams are removed only after all brokers have imported and verified theirs, and one that was not imported is set aside
+// instead. Until a broker is prepared for that, the earlier release can run in its directory again. directory.go has the states of a
+// directory, and rounds.go those of a region.
 package upgrade

@@ -44,9 +44,13 @@ type inventory struct {
 
 // takeInventory reads all old streams of the broker.
 func takeInventory(ctx context.Context, cfg *Config) (*inventory, error) {
+	old, err := oldStreams(cfg.Data)
+	if err != nil {
+		return nil, err
+	}
 	meter := newMeter(cfg.Log, "checking the files of the earlier release", OldBytes(cfg.Data))
 	own := &inventory{files: map[string]*filestore.Files{}}
-	for _, dir := range oldStreams(cfg.Data) {
+	for _, dir := range old {
 		if err := own.add(ctx, cfg, dir, meter); err != nil {
 			return nil, fmt.Errorf("read stream %s: %w", dir.Name(), err)
 		}

@@ -18,6 +18,9 @@ import (
 // The brokers of a region convert in rounds, which they record in a journal of the engine. A round has steps, and no broker begins
 // a step before all have finished the previous one. Each start of a broker begins a new round, because the earlier release may have
 // changed its files. The first round in which all brokers are prepared commits the region, and later records are ignored.
+//
+// After a broker was added, the configurations may differ. All brokers must agree on the commit, so a round waits for the highest
+// number of brokers with which any of them has last started.
 type step string
 
 const (
@@ -48,6 +51,8 @@ type record struct {
 	// Round is the sequence of the record that has begun it.
 	Round uint64
 	Step  step
+	// Brokers is the configured number, in the record that begins a round.
+	Brokers int `json:",omitzero"`
 	// These describe the broker for conversion.join.
 	Unsettled, Damaged bool  `json:",omitzero"`
 	Bytes              int64 `json:",omitzero"`
@@ -59,6 +64,8 @@ type record struct {
 // round is the state of a round.
 type round struct {
 	number      uint64
+	id          string // unique, even if the journal is lost and begins again
+	brokers     int
 	finished    map[step]map[string]record // by broker
 	inventories map[string]*inventory
 }
@@ -69,11 +76,12 @@ type rounds struct {
 	journal *logstore.Journal
 	next    uint64 // the sequence at which reading continues
 	current *round
+	sizes   map[string]int // the last record.Brokers of each broker
 }
 
 // openRounds waits until the engines of all brokers have met, and begins a round.
 func openRounds(ctx context.Context, cfg *Config, store *logstore.Store) (*rounds, error) {
-	r := &rounds{cfg: cfg, current: new(round)}
+	r := &rounds{cfg: cfg, current: &round{brokers: 1}, sizes: map[string]int{}}
 	err := cfg.await(ctx, func(ctx context.Context) (err error) {
 		r.journal, err = store.OpenJournal(ctx, logstore.ConversionJournal, maxRecordBytes)
 		return err
@@ -81,7 +89,7 @@ func openRounds(ctx context.Context, cfg *Config, store *logstore.Store) (*round
 	if err != nil {
 		return nil, err
 	}
-	return r, r.write(ctx, record{Step: started})
+	return r, r.write(ctx, record{Step: started, Brokers: cfg.Brokers})
 }
 
 func (r *rounds) write(ctx context.Context, records ...record) error {
@@ -114,7 +122,7 @@ func (r *rounds) refresh(ctx context.Context) error {
 
 func (r *rounds) hasCommitted() bool { return r.allHave(prepared) }
 
-func (r *rounds) allHave(s step) bool { return len(r.current.finished[s]) >= max(r.cfg.Brokers, 1) }
+func (r *rounds) allHave(s step) bool { return len(r.current.finished[s]) >= r.current.brokers }
 
 func (r *rounds) apply(stored logstore.Record) error {
 	var next record
@@ -125,7 +133,11 @@ func (r *rounds) apply(stored logstore.Record) error {
 	switch {
 	case r.hasCommitted():
 	case next.Step == started:
-		r.current = &round{number: stored.Seq, finished: map[step]map[string]record{}, inventories: map[string]*inventory{}}
+		r.sizes[next.Broker] = max(next.Brokers, 1)
+		r.current = &round{
+			number: stored.Seq, id: stored.Key, brokers: slices.Max(slices.Collect(maps.Values(r.sizes))),
+			finished: map[step]map[string]record{}, inventories: map[string]*inventory{},
+		}
 	case next.Round == r.current.number:
 		r.current.add(next)
 	}
@@ -176,7 +188,7 @@ func (r *rounds) finish(ctx context.Context, of *round, records ...record) error
 		if time.Since(loggedAt) > waitInterval {
 			loggedAt = time.Now()
 			r.cfg.Log.Info("waiting for the other brokers to convert their data; each must run this release, with its own data directory",
-				"step", s, "finished", slices.Sorted(maps.Keys(of.finished[s])), "brokers", r.cfg.Brokers)
+				"step", s, "finished", slices.Sorted(maps.Keys(of.finished[s])), "brokers", of.brokers)
 		}
 		if !sys.Sleep(ctx, pollInterval) {
 			return context.Cause(ctx)

@@ -30,13 +30,20 @@ type Damage = blockfile.Damage
 type Store string
 
 // AppStreams returns the streams of AppAccount, except those that are being removed.
-func AppStreams(data string) (stores []Store) {
-	for _, dir := range subdirectories(Streams(data)) {
-		if !Removing(data, filepath.Base(dir)) {
+func AppStreams(data string) (stores []Store, _ error) {
+	dirs, err := listSubdirectories(Streams(data))
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range dirs {
+		_, err := os.Stat(filepath.Join(removals(data), filepath.Base(dir)))
+		if errors.Is(err, fs.ErrNotExist) {
 			stores = append(stores, Store(dir))
+		} else if err != nil {
+			return nil, err
 		}
 	}
-	return stores
+	return stores, nil
 }
 
 // AllStreams returns the streams of all accounts.
@@ -60,15 +67,24 @@ func Groups(data string) (stores []Store) {
 	return stores
 }
 
-// subdirectories returns the paths of the directories in dir, except the hidden ones that the server is removing.
-func subdirectories(dir string) (paths []string) {
-	entries, _ := os.ReadDir(dir) // Check reports an unreadable directory
+// subdirectories is like listSubdirectories, for callers that do no harm if they miss a directory.
+func subdirectories(dir string) []string {
+	paths, _ := listSubdirectories(dir) // Check reports an unreadable directory
+	return paths
+}
+
+// listSubdirectories returns the paths of the directories in dir, which need not exist. It omits the hidden ones that the server is removing.
+func listSubdirectories(dir string) (paths []string, _ error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
 	for _, entry := range entries {
 		if entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
 			paths = append(paths, filepath.Join(dir, entry.Name()))
 		}
 	}
-	return paths
+	return paths, err
 }
 
 // Name returns the name of the stream or group.

@@ -30,7 +30,8 @@ const (
 
 // mirrors returns the streams that buckets derive from their logs.
 func (c *Checker) mirrors() []datadir.Store {
-	return slices.DeleteFunc(datadir.AppStreams(c.cfg.Data), func(stream datadir.Store) bool { return !isMirror(stream) })
+	streams, _ := datadir.AppStreams(c.cfg.Data) // checkAccess reports an unreadable directory
+	return slices.DeleteFunc(streams, func(stream datadir.Store) bool { return !isMirror(stream) })
 }
 
 // isMirror returns false for a client's own bucket, and for one whose configuration cannot be read.
