@@ -97,7 +97,7 @@ func (p *plan) sealsOf(log string) *streamCopy {
 func (p *plan) journalImage(name string) logstore.Image {
 	best := p.copies[name][0]
 	image := logstore.Image{Config: logstore.AuxiliaryConfig(name), Created: best.Created, Offsets: best.Offsets, Damaged: best.Damaged}
-	if p.lacksTail(name) { // its sequences must not be reused
+	if p.lacksTail(name) || p.mayLackTails { // the node must report it, and not reuse the sequences
 		lost := geo.Range{First: best.Offsets.Last + 1, Last: max(best.End, best.Offsets.Last+1)}
 		image.Offsets.Last = lost.Last
 		image.Damaged = image.Damaged.Add(lost)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/server/blockfile"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/upgrade/filestore"
@@ -24,7 +25,8 @@ import (
 // without clients, so that it applies the Raft logs.
 //
 // The server would truncate a corrupt file, so that is left out if any broker has found damage. The replicated origins are then
-// unclean, as they are if JetStream does not recover in time: they fetch what other regions have, and begin a new epoch.
+// unclean, as they are if JetStream does not recover in time: they fetch what other regions have, and begin a new epoch. The
+// journals end in a damaged record, which the node reports as a possible loss, and the commit keeps the Raft logs.
 
 const (
 	// settledFile has the raftState in which the broker was settled. A start for the conversion ends its clean shutdown.
@@ -63,8 +65,13 @@ func (c *conversion) join(ctx context.Context, r *round) (allSettled bool, _ err
 		return false, err
 	}
 	all := r.summary(joined)
-	if !all.Unsettled || all.Damaged {
-		return !all.Unsettled, nil
+	if !all.Unsettled {
+		return true, nil
+	}
+	if all.Damaged {
+		c.cfg.Log.Error("the earlier release was not shut down cleanly, but its Raft logs cannot be applied, because that would truncate a broker's " +
+			"damaged files; the newest entries of all replicated logs and journals may be lost unless another region has them")
+		return false, nil
 	}
 	timeout := settleTimeout + time.Duration(all.Bytes/settleRate)*time.Second
 	if err := c.settle(ctx, r, timeout); err != nil {
@@ -86,6 +93,9 @@ func (r *round) summary(s step) (all record) {
 // settle runs JetStream until all brokers have seen it recover or have given up, and then takes a new inventory.
 func (c *conversion) settle(ctx context.Context, r *round, timeout time.Duration) error {
 	c.cfg.Log.Info("the earlier release was not shut down cleanly, so its Raft logs are applied first")
+	if err := c.prepareForJetStream(); err != nil {
+		return err
+	}
 	recovered := c.recoverJetStream(ctx, timeout)
 	if recovered != nil && ctx.Err() == nil {
 		c.cfg.Log.Error("the streams of the earlier release have not recovered, so their newest entries may be lost", "error", recovered)
@@ -97,9 +107,11 @@ func (c *conversion) settle(ctx context.Context, r *round, timeout time.Duration
 	if _, err := c.host.Restart(ctx, false); err != nil {
 		return err
 	}
-	if err := c.rescan(ctx); err != nil {
+	own, err := takeInventory(ctx, c.cfg)
+	if err != nil {
 		return err
 	}
+	c.own = own
 	if finished != nil || r.summary(settled).Unsettled {
 		return finished
 	}
@@ -150,13 +162,19 @@ func checkRecovered(ctx context.Context, api *jsapi.Client, stream *streamCopy) 
 	return nil
 }
 
-// rescan takes a new inventory after JetStream has run. Its retention may have removed files, which must not count as lost.
-func (c *conversion) rescan(ctx context.Context) (err error) {
+// prepareForJetStream must precede its start, because the broker may be killed while it runs. Its retention removes files, which must
+// not count as lost. It would not load a consumer whose state is corrupt, which the inventory has reported.
+func (c *conversion) prepareForJetStream() error {
 	for _, own := range c.own.copies {
-		if err := filestore.ForgetFloor(datadir.Stream(c.cfg.Data, own.Name)); err != nil {
+		dir := datadir.Stream(c.cfg.Data, own.Name)
+		if err := filestore.ForgetFloor(dir); err != nil {
 			return err
 		}
+		for _, consumer := range own.Consumers {
+			if err := blockfile.ResetCorrupt(dir, consumer.Config.Name); err != nil {
+				return err
+			}
+		}
 	}
-	c.own, err = takeInventory(ctx, c.cfg)
-	return err
+	return nil
 }

@@ -41,7 +41,7 @@ func readBounds(dir string) (b bounds) {
 	return b
 }
 
-// ForgetFloor removes the floor from the bounds of a stream, after a server has run that does not record its retention.
+// ForgetFloor removes the floor from the bounds of a stream, before a server runs that does not record its retention.
 func ForgetFloor(dir string) error {
 	b := readBounds(dir)
 	if b.floor == 0 {
