@@ -13,7 +13,7 @@ import (
 // DropIndexes removes the indexes of all streams, so that the server rebuilds them from the blocks at its next start,
 // which takes as long as reading them. Call it before the server starts if the files may be damaged, as after a power
 // failure: the server trusts an index if its newest block matches, and checks no other. keep is called
-// first for each stream, and may exempt it.
+// first for each stream, and may exempt it and its consumers.
 //
 // Consumers with corrupt state are reset. DropIndexes reports whether there are any streams. The error is ErrDataInUse or an
 // I/O error.
@@ -32,7 +32,10 @@ func DropIndexes(data string, keep func(stream string) (bool, error)) (found boo
 	}
 	for _, stream := range streams {
 		kept, err := keep(stream.Name())
-		if err == nil && !kept {
+		if err == nil && kept {
+			continue
+		}
+		if err == nil {
 			err = blockfile.Files(Stream(data, stream.Name())).DropIndex()
 		}
 		if err != nil {

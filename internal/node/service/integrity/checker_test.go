@@ -16,6 +16,7 @@ import (
 
 	"geomq/broker"
 	"geomq/broker/log/logdef"
+	"geomq/broker/server/blockfile"
 	"geomq/broker/server/datadir"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
@@ -219,6 +220,7 @@ func TestStreamsOfEarlierReleaseAreLeftAlone(t *testing.T) {
 	isKept := map[string]bool{}
 	for stream, kept := range keeps {
 		isKept[write(stream, "msgs/index.db")] = kept
+		isKept[write(stream, "obs/AUDIT/o.dat")] = kept
 		isKept[write(stream, "msgs/1.blk")] = true
 	}
 	c := newChecker(t, data)
@@ -228,6 +230,43 @@ func TestStreamsOfEarlierReleaseAreLeftAlone(t *testing.T) {
 	for path, want := range isKept {
 		if text, _ := os.ReadFile(path); (string(text) == "corrupt") != want {
 			t.Errorf("%s has %q after a kill", path, text)
+		}
+	}
+}
+
+// A broker of a 0.5.0 cluster has kept spare copies of the small files of its logs. A start that ends early must not prune them.
+func TestFilesOfEarlierReleaseAreRestoredUntilTheyAreConverted(t *testing.T) {
+	data := t.TempDir()
+	stream := datadir.Stream(data, orders.Stream())
+	consumer := filepath.Join(stream, "obs", "AUDIT")
+	must.NoError(t, os.MkdirAll(consumer, 0o700))
+	hash := blockfile.NewHash(orders.Stream())
+	hash.Write([]byte("{}"))
+	files := map[string]string{
+		filepath.Join(stream, datadir.ConfigurationFile):   "{}",
+		filepath.Join(stream, datadir.ChecksumFile):        fmt.Sprintf("%x", hash.Sum(nil)),
+		filepath.Join(consumer, datadir.ConsumerStateFile): "\x16\x02\x03\x03\x03\x03\x00\x00",
+	}
+	for path, text := range files {
+		must.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+	}
+	must.NoError(t, newSpares(data).update([]fileSet{
+		{dir: stream, names: configurationFiles, valid: validServerFile(orders.Stream())},
+		{dir: consumer, names: consumerFiles, valid: validServerFile(orders.Stream() + "/AUDIT")},
+	}))
+	start := func() *Checker {
+		c := newChecker(t, data)
+		c.cfg.Clustered = true
+		return c
+	}
+	start().Close()
+
+	must.NoError(t, os.WriteFile(filepath.Join(stream, datadir.ConfigurationFile), []byte("{ }"), 0o600))
+	must.NoError(t, os.WriteFile(filepath.Join(consumer, datadir.ConsumerStateFile), []byte("corrupt"), 0o600))
+	repair(t, start(), 2)
+	for path, want := range files {
+		if got := must.Get(os.ReadFile(path))(t); string(got) != want {
+			t.Errorf("%s has %q, want %q", path, got, want)
 		}
 	}
 }

@@ -10,9 +10,9 @@
 //   - Buckets' mirrors and JetStream's Raft logs have a checksum in each record. A damaged one is removed, and is then rebuilt from
 //     the bucket's log or from another broker.
 //
-// [Checker.Repair] applies both before the broker starts. It leaves the streams in which an earlier release stored logs to the
-// conversion. While the node runs, [Checker.Run] keeps the spare copies current and verifies the mirrors. It changes none of the
-// broker's files, and requests a restart instead.
+// [Checker.Repair] applies both before the broker starts. Of the streams in which an earlier release stored logs, it only restores
+// the small files, and leaves the rest to the conversion. While the node runs, [Checker.Run] keeps the spare copies current and
+// verifies the mirrors. It changes none of the broker's files, and requests a restart instead.
 //
 // Mirrors are verified at about 256 KB/s, with 10 s between passes. Spare copies are updated every second, or every
 // 4 ms per stream and consumer if that is longer, and at a clean shutdown.

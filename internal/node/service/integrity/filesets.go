@@ -6,6 +6,8 @@ import (
 
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
+	"geomq/broker/upgrade"
+	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 )
 
@@ -35,11 +37,16 @@ func (c *Checker) fileSets() []fileSet {
 	for _, path := range append(views, "buckets.json", "peers.json") {
 		sets = append(sets, fileSet{dir: data, names: []string{filepath.Base(path)}, valid: validJSON, optional: true})
 	}
+	converted := upgrade.InEngine(data)
 	for _, stream := range datadir.AllStreams(data) {
-		if logstore.IsOwn(stream.Name()) { // the conversion reads those of an earlier release as they are
+		if converted && logstore.IsOwn(stream.Name()) { // it is about to be removed
 			continue
 		}
-		sets = append(sets, fileSet{dir: string(stream), names: configurationFiles, valid: validServerFile(stream.Name())})
+		// A standalone broker of an earlier release had another copy of a log's configuration, which the conversion reads. A spare
+		// copy could have fewer epochs.
+		if _, notLog := geo.ParseCommitLog(stream.Name()); notLog != nil || c.cfg.Clustered {
+			sets = append(sets, fileSet{dir: string(stream), names: configurationFiles, valid: validServerFile(stream.Name())})
+		}
 		for _, dir := range stream.Consumers() {
 			sets = append(sets, fileSet{dir: dir, names: consumerFiles, valid: validServerFile(stream.Name() + "/" + filepath.Base(dir))})
 		}
