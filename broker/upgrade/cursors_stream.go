@@ -1,6 +1,10 @@
 package upgrade
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+
+	"geomq/geo"
+)
 
 // 0.5.0 stored the cursors of each part in the stream GEOMQ-CURSORS, as a snapshot and the batches of changes that follow it. A
 // record has a piece of a batch:
@@ -14,19 +18,11 @@ const (
 	endsBatch      = 1 << 1
 )
 
-// replayCursors returns the last snapshot and the later batches in a part's records. It ignores an incomplete batch. After a missing
+// cursorReplay assembles the last snapshot and the later batches from a part's records. It ignores an incomplete batch. After a missing
 // or unknown record, it ignores everything before the next snapshot, so damage yields an earlier state.
-func replayCursors(records [][]byte) (batches [][]byte) {
-	var r cursorReplay
-	for _, data := range records {
-		r.add(data)
-	}
-	return r.batches
-}
-
-// cursorReplay assembles batches from records.
 type cursorReplay struct {
 	batches [][]byte
+	last    geo.Offset // of the record that has ended the last batch
 
 	intact       bool // no record is missing since the beginning of a snapshot
 	epoch, index uint64
@@ -34,7 +30,7 @@ type cursorReplay struct {
 	inSnapshot   bool
 }
 
-func (r *cursorReplay) add(data []byte) {
+func (r *cursorReplay) add(offset geo.Offset, data []byte) {
 	if len(data) < cursorHeader || data[0] != cursorVersion {
 		r.intact = false
 		return
@@ -44,7 +40,7 @@ func (r *cursorReplay) add(data []byte) {
 	index := binary.BigEndian.Uint64(data[10:])
 	switch {
 	case flags&beginsSnapshot != 0:
-		*r = cursorReplay{batches: r.batches, intact: true, epoch: epoch, inSnapshot: true}
+		*r = cursorReplay{batches: r.batches, last: r.last, intact: true, epoch: epoch, inSnapshot: true}
 	case !r.intact || epoch != r.epoch || index != r.index+1:
 		r.intact = false
 		return
@@ -58,6 +54,7 @@ func (r *cursorReplay) add(data []byte) {
 		r.batches = nil
 	}
 	r.batches = append(r.batches, r.partial)
+	r.last = offset
 	r.partial = nil
 	r.inSnapshot = false
 }

@@ -1,7 +1,6 @@
 package upgrade
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -29,10 +28,14 @@ type streamCopy struct {
 	Consumers []filestore.Consumer `json:",omitzero"`
 }
 
+func (c *streamCopy) isDamaged() bool { return c.Corrupt || len(c.Damaged) > 0 || c.Problem != "" }
+
 // logCursors has the snapshot and the later batches of a log in a broker's copy of jsapi.CursorsStream.
 type logCursors struct {
 	Log     string
 	Batches [][]byte
+	// Last is the offset of the record that ends the last batch, or 0.
+	Last geo.Offset
 }
 
 // inventory describes the old streams of one broker.
@@ -109,16 +112,19 @@ func (c *streamCopy) readConsumers(cfg *Config, dir datadir.Store) (err error) {
 }
 
 func (v *inventory) readCursors(ctx context.Context, files *filestore.Files) error {
-	records := map[string][][]byte{}
+	replays := map[string]*cursorReplay{}
 	for m, err := range files.Read(ctx) {
 		if err != nil {
 			return err
 		}
 		log := strings.TrimPrefix(string(m.Subject), cursorsPrefix)
-		records[log] = append(records[log], bytes.Clone(m.Body))
+		if replays[log] == nil {
+			replays[log] = new(cursorReplay)
+		}
+		replays[log].add(m.Offset, m.Body)
 	}
-	for log, all := range records {
-		v.cursors = append(v.cursors, &logCursors{Log: log, Batches: replayCursors(all)})
+	for log, r := range replays {
+		v.cursors = append(v.cursors, &logCursors{Log: log, Batches: r.batches, Last: r.last})
 	}
 	return nil
 }

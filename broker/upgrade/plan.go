@@ -41,29 +41,57 @@ func newPlan(inventories map[string]*inventory, mayLackTails bool) (*plan, error
 	for _, name := range p.names() {
 		copies := p.copies[name]
 		slices.SortFunc(copies, compareCopies)
-		best := copies[0]
-		if best.Problem != "" {
-			return nil, errors.New(best.Problem)
+		current := slices.MinFunc(copies, compareIdentities)
+		if current.Problem != "" {
+			return nil, errors.New(current.Problem)
 		}
 		// A broker that was down may have an earlier stream of that name.
-		p.copies[name] = slices.DeleteFunc(copies, func(c *streamCopy) bool { return !c.Created.Equal(best.Created) })
+		p.copies[name] = slices.DeleteFunc(copies, func(c *streamCopy) bool { return !c.Created.Equal(current.Created) })
 	}
-	if copies := p.copies[jsapi.CursorsStream]; len(copies) > 0 {
-		for _, c := range inventories[copies[0].Broker].cursors {
-			p.cursors[c.Log] = c.Batches
-		}
-	}
+	p.chooseCursors(inventories)
 	return p, nil
 }
 
+// chooseCursors takes the newest state of each log's cursors that any copy can replay. Damage yields an earlier state or none, so it
+// consults the copies up to the best intact one.
+func (p *plan) chooseCursors(inventories map[string]*inventory) {
+	newest := map[string]geo.Offset{}
+	for _, from := range p.copies[jsapi.CursorsStream] {
+		for _, c := range inventories[from.Broker].cursors {
+			if c.Last > newest[c.Log] {
+				newest[c.Log] = c.Last
+				p.cursors[c.Log] = c.Batches
+			}
+		}
+		if !from.isDamaged() {
+			return
+		}
+	}
+}
+
 func (p *plan) names() []string { return slices.Sorted(maps.Keys(p.copies)) }
+
+// compareIdentities puts the copy first whose creation time identifies the stream. A flipped bit can make that time later.
+func compareIdentities(a, b *streamCopy) int {
+	return cmp.Or(cmp.Compare(a.Problem, b.Problem), compareBools(b.Verified, a.Verified), b.Created.Compare(a.Created))
+}
+
+// compareBools orders false before true.
+func compareBools(a, b bool) int {
+	switch {
+	case a == b:
+		return 0
+	case a:
+		return 1
+	}
+	return -1
+}
 
 // compareCopies orders the copies of a stream from the best to the worst. If one has fewer messages, it may have deleted them or lost
 // them. The other one is preferred, because a deletion is also recorded in a journal.
 func compareCopies(a, b *streamCopy) int {
 	return cmp.Or(
-		cmp.Compare(a.Problem, b.Problem), b.Created.Compare(a.Created),
-		cmp.Compare(b.Offsets.Last, a.Offsets.Last), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Broker, b.Broker),
+		cmp.Compare(a.Problem, b.Problem), cmp.Compare(b.Offsets.Last, a.Offsets.Last), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Broker, b.Broker),
 	)
 }
 
@@ -120,7 +148,7 @@ func (p *plan) logImage(name string, unclean bool) (logstore.Image, error) {
 	best := copies[0]
 	// The copies are in the order of their entries, and a later change of the metadata need not add one.
 	newest := slices.MaxFunc(copies, func(a, b *streamCopy) int {
-		return cmp.Or(cmp.Compare(a.Offsets.Last, b.Offsets.Last), a.Modified.Compare(b.Modified))
+		return cmp.Or(compareBools(a.Verified, b.Verified), cmp.Compare(a.Offsets.Last, b.Offsets.Last), a.Modified.Compare(b.Modified))
 	})
 	image := logstore.Image{Config: newest.Config, Created: best.Created, Offsets: best.Offsets, Unclean: unclean}
 	image.Damaged = geo.Minus(best.Damaged, explained(&newest.Config))
@@ -162,7 +190,7 @@ func consumersOf(copies []*streamCopy) map[string]filestore.Consumer {
 
 func compareConsumers(a, b filestore.Consumer) int {
 	return cmp.Or(
-		a.Created.Compare(b.Created), cmp.Compare(cursors.MarksOf(a.Config).Turn, cursors.MarksOf(b.Config).Turn),
+		compareBools(a.Verified, b.Verified), a.Created.Compare(b.Created), cmp.Compare(cursors.MarksOf(a.Config).Turn, cursors.MarksOf(b.Config).Turn),
 		cmp.Compare(a.State.Delivered.Consumer, b.State.Delivered.Consumer), cmp.Compare(len(b.State.Pending), len(a.State.Pending)),
 	)
 }

@@ -58,7 +58,7 @@ func isSettled(data string) bool {
 func (c *conversion) join(ctx context.Context, r *round) (allSettled bool, _ error) {
 	own := record{Step: joined, Unsettled: c.cfg.Brokers > 1 && !isSettled(c.cfg.Data)}
 	for _, stream := range c.own.copies {
-		own.Damaged = own.Damaged || stream.Corrupt || len(stream.Damaged) > 0 || stream.Problem != ""
+		own.Damaged = own.Damaged || stream.isDamaged()
 		own.Bytes += stream.Bytes
 	}
 	if err := c.rounds.finish(ctx, r, own); err != nil {

@@ -3,7 +3,6 @@ package filestore
 import (
 	"bytes"
 	"cmp"
-	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -15,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/blockfile"
+	"geomq/broker/server/datadir"
 	"geomq/geo/varint"
 )
 
@@ -27,6 +27,8 @@ type Meta struct {
 	Created time.Time
 	// Modified is when the file was written.
 	Modified time.Time
+	// Verified is set if the file matches its checksum.
+	Verified bool `json:",omitzero"`
 }
 
 // ReadMeta reads the configuration in the directory of a stream. spare is the path of a copy, which need not exist.
@@ -36,7 +38,6 @@ type Meta struct {
 func ReadMeta(dir, spare string) (Meta, error) {
 	stream := filepath.Base(dir)
 	path := filepath.Join(dir, server.JetStreamMetaFile)
-	checksum, _ := os.ReadFile(filepath.Join(dir, server.JetStreamMetaFileSum))
 	var found *Meta
 	for _, candidate := range []string{path, spare} {
 		text, err := blockfile.ReadFile(candidate)
@@ -51,9 +52,8 @@ func ReadMeta(dir, spare string) (Meta, error) {
 		if file, err := os.Stat(candidate); err == nil {
 			meta.Modified = file.ModTime()
 		}
-		hash := blockfile.NewHash(stream)
-		hash.Write(text)
-		if hex.EncodeToString(hash.Sum(nil)) == string(checksum) {
+		meta.Verified = matchesChecksum(dir, stream, text)
+		if meta.Verified {
 			return meta, nil
 		}
 		found = cmp.Or(found, &meta)
@@ -64,6 +64,12 @@ func ReadMeta(dir, spare string) (Meta, error) {
 	return *found, nil
 }
 
+// matchesChecksum reports whether a directory has the checksum of a configuration. owner is a stream, or STREAM/CONSUMER.
+func matchesChecksum(dir, owner string, configuration []byte) bool {
+	checksum, _ := os.ReadFile(filepath.Join(dir, server.JetStreamMetaFileSum)) // otherwise it does not
+	return datadir.ValidConfiguration(owner, configuration, checksum)
+}
+
 // Consumer is a JetStream consumer.
 type Consumer struct {
 	Created time.Time
@@ -71,10 +77,13 @@ type Consumer struct {
 	State   *server.ConsumerState
 	// Reset is set if its state was corrupt, so that it begins again.
 	Reset bool `json:",omitzero"`
+	// Verified is set if its configuration matches its checksum.
+	Verified bool `json:",omitzero"`
 }
 
 // ReadConsumers reads the consumers in the directory of a stream. lost names those whose configuration is corrupt.
 func ReadConsumers(dir string) (all []Consumer, lost []string, _ error) {
+	stream := filepath.Base(dir)
 	dir = filepath.Join(dir, "obs")
 	names, err := os.ReadDir(dir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -99,6 +108,7 @@ func ReadConsumers(dir string) (all []Consumer, lost []string, _ error) {
 		}
 		c := Consumer{Created: info.Created, Config: &info.ConsumerConfig, State: decodeState(state)}
 		c.Config.Name = info.Name
+		c.Verified = matchesChecksum(filepath.Join(dir, info.Name), stream+"/"+info.Name, text)
 		if c.State == nil {
 			c.State = &server.ConsumerState{Delivered: server.SequencePair{Stream: max(info.OptStartSeq, 1) - 1}}
 			c.Reset = len(state) > 0
