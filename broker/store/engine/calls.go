@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	// Calls and replies are JSON. Each shard's own messages use its name as their lane.
+	// calls_codec.go has the format of calls and replies. Each shard's own messages use its name as their lane.
 	laneCalls   = "calls"
 	laneReplies = "replies"
 
@@ -98,8 +97,7 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 	replies := make(chan reply, 1)
 	e.pending.Store(sent.ID, replies)
 	defer e.pending.Delete(sent.ID)
-	data, _ := json.Marshal(&sent) // it is plain data
-	if !e.transport.send(broker, laneCalls, data) {
+	if !e.transport.send(broker, laneCalls, sent.encode()) {
 		return reply{}, fmt.Errorf("%w: too many requests wait for broker %s", ErrUnavailable, broker)
 	}
 	ticker := time.NewTicker(shard.TickInterval)
@@ -127,20 +125,19 @@ func (e *Engine) receiveCall(from string, data []byte) {
 	data = bytes.Clone(data) // decoding it here would delay the messages of Raft
 	e.tasks.start(func(ctx context.Context) {
 		var c call
-		if json.Unmarshal(data, &c) != nil {
+		if c.decode(data) != nil {
 			return
 		}
 		r, err := e.ask(ctx, e.cfg.Broker, &c)
 		r.ID = c.ID
 		r.Error = newRemoteError(err)
-		encoded, _ := json.Marshal(&r) // it is plain data
-		e.transport.send(from, laneReplies, encoded)
+		e.transport.send(from, laneReplies, r.encode())
 	})
 }
 
 func (e *Engine) receiveReply(data []byte) {
 	var r reply
-	if json.Unmarshal(data, &r) != nil {
+	if r.decode(bytes.Clone(data)) != nil {
 		return
 	}
 	if replies, found := e.pending.LoadAndDelete(r.ID); found {

@@ -2,7 +2,6 @@ package engine
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 	"math"
 	"reflect"
@@ -141,12 +140,12 @@ func FuzzCall(f *testing.F) {
 	} {
 		r.Part = orders
 		for _, op := range []operation{opChange, opCreate, opRemove} {
-			f.Add(must.Get(json.Marshal(call{Op: op, Request: r}))(f))
+			f.Add(call{Op: op, Request: r}.encode())
 		}
 	}
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var c call
-		if json.Unmarshal(data, &c) != nil || c.Request.validateChanges() != nil || c.Move.validate() != nil {
+		if c.decode(data) != nil || c.Request.validateChanges() != nil || c.Move.validate() != nil {
 			return
 		}
 		solo := must.Get(shard.OpenSolo(shard.Options{Dir: soloDir, Logs: commitlog.Options{FS: vfstest.New(1)}}))(t)
