@@ -19,7 +19,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// importWorkers is the number of streams that a broker imports at once.
+// importWorkers is the number of streams that a broker reads or imports at once.
 const importWorkers = 4
 
 // ErrNoSpace means that the disk has no room for both forms of the logs.

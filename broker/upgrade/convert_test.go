@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -449,7 +450,7 @@ func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 		{name: "one has lost its tail", copies: []copyOf{{last: 8, end: 9, corruptTail: true}, {last: 9}}, source: "b"},
 		{name: "all have lost their tails", copies: []copyOf{{last: 7, end: 9}, {last: 8}}, source: "b", unclean: true},
 		{name: "the longest is corrupt", copies: []copyOf{{last: 7}, {last: 8, corruptTail: true}}, source: "b", unclean: true},
-		{name: "the Raft logs may have more", copies: []copyOf{{last: 9}, {last: 9}}, unsettled: true, source: "a", unclean: true},
+		{name: "the Raft logs may have more", copies: []copyOf{{last: 9}, {last: 8}}, unsettled: true, source: "a", unclean: true},
 	} {
 		inventories := map[string]*inventory{}
 		for i, of := range c.copies {
@@ -488,8 +489,17 @@ func BenchmarkConvert(b *testing.B) {
 	natstest.Stop(s)
 	must.NoError(b, os.Rename(filepath.Join(source, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT), filepath.Join(source, "jetstream", datadir.AppAccount)))
 	b.SetBytes(OldBytes(source))
+	began := cpuTime(b)
 	for b.Loop() {
 		must.NoError(b, os.RemoveAll(logstore.Dir(source)))
 		must.NoError(b, Convert(b.Context(), Config{Data: source, Broker: "us-east-1", Conversion: Conversion{Log: discard}}, soloHost{store: newStore(source)}))
 	}
+	megabytes := float64(b.N) * float64(OldBytes(source)) / 1e6
+	b.ReportMetric(1000*(cpuTime(b)-began).Seconds()/megabytes, "cpu-ms/MB")
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	must.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io/fs"
 	"strings"
+	"sync"
 
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
@@ -43,6 +44,7 @@ type inventory struct {
 	copies  []*streamCopy
 	cursors []*logCursors
 	files   map[string]*filestore.Files // by stream; only for this broker
+	adding  sync.Mutex                  // guards copies and files during takeInventory
 }
 
 // takeInventory reads all old streams of the broker.
@@ -53,12 +55,13 @@ func takeInventory(ctx context.Context, cfg *Config) (*inventory, error) {
 	}
 	meter := newMeter(cfg.Log, "checking the files of the earlier release", OldBytes(cfg.Data))
 	own := &inventory{files: map[string]*filestore.Files{}}
-	for _, dir := range old {
+	err = forEach(ctx, old, func(ctx context.Context, dir datadir.Store) error {
 		if err := own.add(ctx, cfg, dir, meter); err != nil {
-			return nil, fmt.Errorf("read stream %s: %w", dir.Name(), err)
+			return fmt.Errorf("read stream %s: %w", dir.Name(), err)
 		}
-	}
-	return own, nil
+		return nil
+	})
+	return own, err
 }
 
 func (v *inventory) add(ctx context.Context, cfg *Config, dir datadir.Store, meter *meter) error {
@@ -88,8 +91,10 @@ func (v *inventory) add(ctx context.Context, cfg *Config, dir datadir.Store, met
 		cfg.Log.Error("a stream of the earlier release is damaged; its intact entries are converted, and the others remain to be repaired",
 			"stream", c.Name, "offsets", c.Damaged.Brief(), "corrupt_tail", c.CorruptTail)
 	}
+	v.adding.Lock()
 	v.copies = append(v.copies, c)
 	v.files[c.Name] = files
+	v.adding.Unlock()
 	if c.Name == jsapi.CursorsStream {
 		return v.readCursors(ctx, files)
 	}

@@ -12,6 +12,7 @@ import (
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/zeebo/xxh3"
 
 	"geomq/broker/consume/cursors"
 	"geomq/broker/log/logdef"
@@ -91,9 +92,13 @@ func compareBools(a, b bool) int {
 // them. The other one is preferred, because a deletion is also recorded in a journal.
 func compareCopies(a, b *streamCopy) int {
 	return cmp.Or(
-		cmp.Compare(a.Problem, b.Problem), cmp.Compare(b.Offsets.Last, a.Offsets.Last), cmp.Compare(b.Messages, a.Messages), cmp.Compare(a.Broker, b.Broker),
+		cmp.Compare(a.Problem, b.Problem), cmp.Compare(b.Offsets.Last, a.Offsets.Last), cmp.Compare(b.Messages, a.Messages),
+		cmp.Compare(a.tiebreak(), b.tiebreak()), cmp.Compare(a.Broker, b.Broker),
 	)
 }
+
+// tiebreak spreads the imports of equal copies over the brokers.
+func (c *streamCopy) tiebreak() uint64 { return xxh3.HashString(c.Name + "/" + c.Broker) }
 
 func isLog(stream string) bool {
 	_, err := geo.ParseLogOrView(stream)

@@ -109,3 +109,19 @@ func TestJournalEndsInDamageIfItsRaftLogWasNotApplied(t *testing.T) {
 		}
 	}
 }
+
+func TestImportsOfEqualCopiesAreSpreadOverTheBrokers(t *testing.T) {
+	inventories := map[string]*inventory{"a": {}, "b": {}, "c": {}}
+	for broker, v := range inventories {
+		for queue := range 30 {
+			v.copies = append(v.copies, &streamCopy{Name: fmt.Sprintf("ORDERS-%d@us-east", queue), Broker: broker})
+		}
+	}
+	p := must.Get(newPlan(inventories, false))(t)
+	for broker := range inventories {
+		c := conversion{cfg: &Config{Broker: broker}}
+		if n := len(c.sources(p)); n < 5 {
+			t.Errorf("%s imports %d of 30 logs", broker, n)
+		}
+	}
+}

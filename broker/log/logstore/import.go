@@ -91,10 +91,16 @@ type importer struct {
 	image Image
 	form  Form
 
-	// next is the part's next offset, without batch.
-	next   geo.Offset
+	// resume is the first offset that no earlier import has stored.
+	resume geo.Offset
 	batch  entryBatch
-	digest *xxh3.Hasher // of all entries, including those that an earlier import has stored
+	digest *xxh3.Hasher // of all entries, including those before resume
+
+	// appending, if not nil, receives the result of the append of sent, which owns the fields below until then.
+	appending chan error
+	sent      entryBatch
+	// next is the part's next offset, without batch.
+	next geo.Offset
 }
 
 // begin takes step 1, and reports whether the import is complete.
@@ -178,6 +184,8 @@ func (w *importer) copy(ctx context.Context, messages Messages) error {
 	window := w.config().DedupeWindow
 	windowStart := time.Now().Add(-window).UnixNano()
 	var kept int64
+	w.resume = w.next
+	defer w.awaitAppend() // one is left only after another error
 	for m, err := range messages {
 		if err != nil {
 			return err
@@ -215,16 +223,35 @@ func (w *importer) copy(ctx context.Context, messages Messages) error {
 
 func (w *importer) add(ctx context.Context, e *entry.Entry) error {
 	hashEntry(w.digest, e)
-	if e.Offset < w.next {
+	if e.Offset < w.resume {
 		return nil
 	}
 	if w.batch.isFullFor(e) {
-		if err := w.flush(ctx, engine.Request{}); err != nil {
+		if err := w.awaitAppend(); err != nil {
 			return err
 		}
+		w.startAppend(ctx)
 	}
 	w.batch.add(e)
 	return nil
+}
+
+// startAppend appends the batch in the background, so that the next one is read meanwhile.
+func (w *importer) startAppend(ctx context.Context) {
+	w.sent, w.batch = w.batch, w.sent
+	w.batch.reset()
+	result := make(chan error, 1)
+	w.appending = result
+	go func() { result <- w.write(ctx, engine.Request{Append: w.sent.entries}) }()
+}
+
+func (w *importer) awaitAppend() error {
+	if w.appending == nil {
+		return nil
+	}
+	err := <-w.appending
+	w.appending = nil
+	return err
 }
 
 func (w *importer) rememberIDs(ctx context.Context, window time.Duration) error {
@@ -250,6 +277,9 @@ func (w *importer) passDamage(ctx context.Context, before geo.Offset) error {
 
 // flush appends the batch, and then skips and loses the offsets of r.
 func (w *importer) flush(ctx context.Context, r engine.Request) error {
+	if err := w.awaitAppend(); err != nil {
+		return err
+	}
 	r.Append = w.batch.entries
 	defer w.batch.reset()
 	if len(r.Append) == 0 && max(r.Skip, r.Lose) < w.next {
