@@ -39,6 +39,15 @@ func newStream(t *testing.T, compression jetstream.StoreCompression) *written {
 	return w
 }
 
+func (w *written) restartWithout(file string) {
+	opts := &server.Options{JetStream: true, StoreDir: filepath.Dir(w.server.StoreDir())}
+	natstest.Stop(w.server)
+	must.NoError(w.t, os.Remove(file))
+	w.server = natstest.Start(w.t, opts)
+	w.js = must.Get(jetstream.New(natstest.Connect(w.t, w.server)))(w.t)
+	w.Stream = must.Get(w.js.Stream(w.t.Context(), "S"))(w.t)
+}
+
 // publish adds messages whose records have 1,000 bytes, so that a file has 32.
 func (w *written) publish(n int) {
 	for range n {
@@ -85,6 +94,10 @@ func TestScanAgreesWithTheServer(t *testing.T) {
 				must.NoError(t, w.Purge(ctx, jetstream.WithPurgeSequence(2+random.Uint64N(last))))
 			}
 		}
+		index := filepath.Join(w.dir, "msgs", "index.db")
+		if !withIndex { // the server may have removed a file with tombstones, and then finds those messages again too
+			w.restartWithout(index)
+		}
 		state := must.Get(w.Info(ctx))(t).State
 		var want []string
 		for sequence := state.FirstSeq; sequence <= state.LastSeq; sequence++ {
@@ -94,7 +107,7 @@ func TestScanAgreesWithTheServer(t *testing.T) {
 		}
 		natstest.Stop(w.server)
 		if !withIndex {
-			must.NoError(t, os.Remove(filepath.Join(w.dir, "msgs", "index.db")))
+			must.NoError(t, os.Remove(index))
 		}
 		files, got := w.scan()
 		if extent := (geo.Range{First: geo.Offset(state.FirstSeq), Last: geo.Offset(state.LastSeq)}); files.Offsets != extent || !slices.Equal(got, want) {
