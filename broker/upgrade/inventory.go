@@ -1,12 +1,12 @@
 package upgrade
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"strings"
+	"sync"
 
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
@@ -29,10 +29,14 @@ type streamCopy struct {
 	Consumers []filestore.Consumer `json:",omitzero"`
 }
 
+func (c *streamCopy) isDamaged() bool { return c.Corrupt || len(c.Damaged) > 0 || c.Problem != "" }
+
 // logCursors has the snapshot and the later batches of a log in a broker's copy of jsapi.CursorsStream.
 type logCursors struct {
 	Log     string
 	Batches [][]byte
+	// Last is the offset of the record that ends the last batch, or 0.
+	Last geo.Offset
 }
 
 // inventory describes the old streams of one broker.
@@ -40,18 +44,24 @@ type inventory struct {
 	copies  []*streamCopy
 	cursors []*logCursors
 	files   map[string]*filestore.Files // by stream; only for this broker
+	adding  sync.Mutex                  // guards copies and files during takeInventory
 }
 
 // takeInventory reads all old streams of the broker.
 func takeInventory(ctx context.Context, cfg *Config) (*inventory, error) {
+	old, err := oldStreams(cfg.Data)
+	if err != nil {
+		return nil, err
+	}
 	meter := newMeter(cfg.Log, "checking the files of the earlier release", OldBytes(cfg.Data))
 	own := &inventory{files: map[string]*filestore.Files{}}
-	for _, dir := range oldStreams(cfg.Data) {
+	err = forEach(ctx, old, func(ctx context.Context, dir datadir.Store) error {
 		if err := own.add(ctx, cfg, dir, meter); err != nil {
-			return nil, fmt.Errorf("read stream %s: %w", dir.Name(), err)
+			return fmt.Errorf("read stream %s: %w", dir.Name(), err)
 		}
-	}
-	return own, nil
+		return nil
+	})
+	return own, err
 }
 
 func (v *inventory) add(ctx context.Context, cfg *Config, dir datadir.Store, meter *meter) error {
@@ -81,8 +91,10 @@ func (v *inventory) add(ctx context.Context, cfg *Config, dir datadir.Store, met
 		cfg.Log.Error("a stream of the earlier release is damaged; its intact entries are converted, and the others remain to be repaired",
 			"stream", c.Name, "offsets", c.Damaged.Brief(), "corrupt_tail", c.CorruptTail)
 	}
+	v.adding.Lock()
 	v.copies = append(v.copies, c)
 	v.files[c.Name] = files
+	v.adding.Unlock()
 	if c.Name == jsapi.CursorsStream {
 		return v.readCursors(ctx, files)
 	}
@@ -105,16 +117,19 @@ func (c *streamCopy) readConsumers(cfg *Config, dir datadir.Store) (err error) {
 }
 
 func (v *inventory) readCursors(ctx context.Context, files *filestore.Files) error {
-	records := map[string][][]byte{}
+	replays := map[string]*cursorReplay{}
 	for m, err := range files.Read(ctx) {
 		if err != nil {
 			return err
 		}
 		log := strings.TrimPrefix(string(m.Subject), cursorsPrefix)
-		records[log] = append(records[log], bytes.Clone(m.Body))
+		if replays[log] == nil {
+			replays[log] = new(cursorReplay)
+		}
+		replays[log].add(m.Offset, m.Body)
 	}
-	for log, all := range records {
-		v.cursors = append(v.cursors, &logCursors{Log: log, Batches: replayCursors(all)})
+	for log, r := range replays {
+		v.cursors = append(v.cursors, &logCursors{Log: log, Batches: r.batches, Last: r.last})
 	}
 	return nil
 }
