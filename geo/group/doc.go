@@ -59,7 +59,7 @@
 //
 // # Retention
 //
-// JetStream skips expired messages silently. Every 0.3 s, the assigned region therefore compares the log's first offset
+// A cursor skips expired messages silently. Every 0.3 s, the assigned region therefore compares the log's first offset
 // with the consumer (see Expiry). The resulting count can miss messages that were removed within 3 s of their first
 // delivery. If a group's topic is narrower than the log, the count covers the next 10,000 matching messages that were
 // seen at the previous check, and after a restart only their first contiguous range.

@@ -71,8 +71,8 @@ func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
 		w.awaitBacklog(at, "FILTERED", 100)
 		w.awaitGroupPart(at, "REMOTE", func(p api.GroupPart) bool { return p.Floor >= 100 })
 		w.publishOrders(at, 30)
+		w.awaitExpired(remote, "IDLE", 30) // retention runs in the background
 		w.startGroup(at, api.CreateGroupRequest{Name: "LATE", Topic: "orders.>"})
-		w.awaitExpired(remote, "IDLE", 30)
 		w.awaitExpired(remote, "FILTERED", 30)
 		w.awaitEvent(remote, "us-east", "at least 30 entries of ORDERS@us-east before group IDLE")
 		if !w.hasGroupProblem(at, "accept-loss IDLE") {
