@@ -62,7 +62,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 
 func TestFailedStartReportsReason(t *testing.T) {
 	cfg := testConfig(t, "us-east")
-	if err := os.WriteFile(filepath.Join(cfg.Data, "jetstream"), nil, 0o600); err != nil {
+	if err := os.Symlink("missing", filepath.Join(cfg.Data, "jetstream")); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(deadline(t), cfg)
