@@ -53,8 +53,6 @@ func awaitCommandText(t *testing.T, r *Regions, region, text string, has bool, c
 	})
 }
 
-func compress(c *configs.Config) { c.Logs[0].Uncompressed = false }
-
 // blockDamages are the ways in which a disk damages a file. choice selects the position.
 var blockDamages = map[string]func(t testing.TB, path string, choice int){
 	"lost file": func(t testing.TB, path string, _ int) {
