@@ -8,9 +8,10 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/pause"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/store/publish"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
@@ -29,37 +30,33 @@ func benchEntries(n int) []entry.Entry {
 }
 
 func BenchmarkAppend(b *testing.B) {
-	for name, w := range writers {
-		b.Run(name, func(b *testing.B) {
-			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1).as(w)
-			entries := benchEntries(b.N)
-			a, err := l.Appender(deadline(b), storage.AppenderConfig{})
-			if err != nil {
-				b.Fatal(err)
-			}
-			defer a.Close()
-			b.ResetTimer()
-			b.ReportAllocs()
-			for len(entries) > 0 {
-				n := min(500, len(entries))
-				if err := a.Append(deadline(b), entries[:n]); err != nil {
-					b.Fatal(err)
-				}
-				entries = entries[n:]
-			}
-			if err := a.Settle(deadline(b)); err != nil {
-				b.Fatal(err)
-			}
-			b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
-		})
+	l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
+	entries := benchEntries(b.N)
+	a, err := l.Appender(deadline(b), logstore.AppenderConfig{})
+	if err != nil {
+		b.Fatal(err)
 	}
+	defer a.Close()
+	b.ResetTimer()
+	b.ReportAllocs()
+	for len(entries) > 0 {
+		n := min(500, len(entries))
+		if err := a.Append(deadline(b), entries[:n]); err != nil {
+			b.Fatal(err)
+		}
+		entries = entries[n:]
+	}
+	if err := a.Settle(deadline(b)); err != nil {
+		b.Fatal(err)
+	}
+	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "entries/s")
 }
 
 func BenchmarkRead(b *testing.B) {
-	for _, role := range []streams.Role{streams.Origin, streams.Replica} {
+	for _, role := range []logdef.Role{logdef.Origin, logdef.Replica} {
 		b.Run(string(role), func(b *testing.B) {
 			l := openReplica(b, openBroker(b, testConfig(b, "eu-west")), 1)
-			appendAll(b, l, storage.AppenderConfig{}, benchEntries(b.N))
+			appendAll(b, l, logstore.AppenderConfig{}, benchEntries(b.N))
 			read := *l
 			read.role = role // an origin's entries need no decoding
 			r, err := read.Read(deadline(b), 1, 16<<20)
@@ -116,7 +113,7 @@ func BenchmarkPublish(b *testing.B) {
 	b.Run("pause guard", func(b *testing.B) {
 		cfg := testConfig(b, "us-east")
 		guard := pause.NewGuard(pause.Config{}) // whether it runs makes no difference to a publish
-		cfg.Confirmer = func(id geo.CommitLog) storage.Confirmer { return guard.Protect(id, nil) }
+		cfg.Confirmer = func(id geo.CommitLog) publish.Confirmer { return guard.Protect(id, nil) }
 		benchmarkPublish(b, cfg, publishers["never shut"])
 	})
 }

@@ -18,8 +18,8 @@ import (
 // broadcastWindow is the number of bytes between two flow-control markers of a Broadcaster.
 const broadcastWindow = 1 << 20
 
-// errNotLeader means that another broker leads the stream, or has led it in the meantime.
-var errNotLeader = errors.New("this broker does not lead the stream")
+// errNotLeader means that another broker leads the log, or has led it in the meantime.
+var errNotLeader = errors.New("this broker does not lead the log")
 
 // Broadcaster publishes the entries of one CommitLog to core NATS subscribers. It is not safe for concurrent use.
 //
@@ -44,7 +44,7 @@ type Broadcaster struct {
 	header, subject []byte // reused buffers
 }
 
-// NewBroadcaster returns a Broadcaster for a CommitLog whose stream this broker leads. With teamsOnly it leaves out the
+// NewBroadcaster returns a Broadcaster for a CommitLog that this broker leads. With teamsOnly it leaves out the
 // subscribers in the logs' own account. The caller must close it.
 func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster, err error) {
 	c := &Broadcaster{broker: b, id: id, stream: id.Stream(), teamsOnly: teamsOnly}
@@ -55,7 +55,7 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	if c.subscribers, err = embedded.SubscribersOf(b.server()); err != nil {
 		return nil, err
 	}
-	if c.sender, err = b.Sender([]string{c.stream}); err != nil {
+	if c.sender, err = b.Sender(); err != nil {
 		return nil, err
 	}
 	if c.markers, err = b.api.Conn.SubscribeSync(jsapi.NewInbox()); err != nil {
@@ -68,24 +68,15 @@ func NewBroadcaster(b *Broker, id geo.CommitLog, teamsOnly bool) (_ *Broadcaster
 	return c, nil
 }
 
-// Term is the Raft term in which this broker leads the stream, or 0 for a stream with one copy.
+// Term is the Raft term in which this broker leads the log, or 0 for a log with one copy.
 func (c *Broadcaster) Term() uint64 { return c.term }
 
 func (c *Broadcaster) leaderTerm() (uint64, error) {
-	if store := c.broker.store; store != nil {
-		if term, leads := store.Term(c.id); leads {
-			return term, nil
-		}
+	term, leads := c.broker.store.Term(c.id)
+	if !leads {
 		return 0, errNotLeader
 	}
-	raft, err := embedded.RaftOf(c.broker.server(), c.stream)
-	if err != nil || raft == nil {
-		return 0, err
-	}
-	if !raft.Leader() {
-		return 0, errNotLeader
-	}
-	return raft.Term(), nil
+	return term, nil
 }
 
 // Publish sends entries in order to the subscribers of their subjects. It blocks while the server has not yet processed

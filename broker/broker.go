@@ -18,13 +18,10 @@ import (
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/partapi"
 	"geomq/broker/consume/virtual"
-	"geomq/broker/log/blocks"
 	"geomq/broker/log/gate"
-	"geomq/broker/log/jsstore"
+	"geomq/broker/log/logreader"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/part"
 	"geomq/broker/log/snapshot"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/backpressure"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
@@ -36,32 +33,20 @@ import (
 
 // Broker is one embedded server of a region's cluster. It is safe for concurrent use.
 type Broker struct {
-	cfg     Config
-	engine  *embedded.Server
-	senders embedded.Senders
-	lock    io.Closer
-	api     *jsapi.Client
-	// startedAPI has api for the readers that may run before it is set.
-	startedAPI atomic.Pointer[jsapi.Client]
+	cfg    Config
+	engine *embedded.Server
+	lock   io.Closer
+	api    *jsapi.Client
 
 	*cluster.Inventory // set when the first server starts
 	reports            *cluster.Reports
 	gate               *gate.Gate
-	isolation          *cluster.Isolation
 	infos              access.Infos
-	// configs is held from reading a stream's configuration to updating it. A log's lock also covers its auxiliary
-	// streams.
+	// configs serializes this broker's changes to a log's definition, and the removals of a stream.
 	configs jsapi.Locks
-	unsaved sync.Map          // logs whose last update failed: the server may have applied it without persisting it
-	stale   datadir.StaleDirs // directories to remove before the next server starts
-	owners  storage.Owners
-	blocks  *blocks.Manager
-	store   *logstore.Store // nil unless UsesEngine
-	roster  *cluster.Roster // nil without a store or a cluster
-	parts   part.Stores
+	store   *logstore.Store
+	roster  *cluster.Roster // nil without a cluster
 	memory  *backpressure.Controller
-
-	seals *storage.SealStreams // set when the first server starts
 
 	joined      atomic.Bool           // it has been a member of its cluster with this data directory
 	localSecret []byte                // the secret for connections to this process's own server
@@ -76,9 +61,12 @@ type Broker struct {
 	// These are set when the first server starts.
 	reader     *partapi.Reader
 	directGets *partapi.DirectGets
+	buckets    *tenants.Buckets
 
 	virtual    *virtual.Server // set when the first server starts
 	hasVirtual atomic.Bool     // virtual has been set
+
+	deposed atomic.Bool // see SetDeposed
 
 	redirects tenants.Redirects // redirects for broadcast logs
 
@@ -89,7 +77,7 @@ type Broker struct {
 	closing sync.Once
 }
 
-// Open starts the server and waits until JetStream responds, which in a cluster requires a meta leader. It locks the
+// Open starts the server and the storage engine, and waits until JetStream responds; see Config.SkipElection. It locks the
 // data directory until Close. The error is ErrConfig, ErrPortBusy, ErrDataInUse, ErrStart or that of ctx.
 func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	cfg = cfg.withDefaults()
@@ -105,39 +93,25 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		b.localSecret = []byte(rand.Text())
 	}
 	b.joined.Store(datadir.HasStreams(cfg.Data))
-	b.blocks = blocks.New(blocks.Config{
-		Name: cfg.Name, Data: cfg.Data, Boot: cfg.Boot, Compressed: cfg.Compressed,
-		TailLost: cfg.TailLost, RepairsInPlace: cfg.RepairsInPlace, HasStandbys: cfg.HasStandbys, Log: cfg.Log, Server: b.server,
-	})
-	b.parts = &jsstore.Stores{Server: b.server, API: b.startedAPI.Load, LostFront: b.blocks.LostFront}
-	if UsesEngine && cfg.clustered() {
+	if cfg.clustered() {
 		if b.roster, err = cluster.OpenRoster(cfg.Name, cfg.Data, cfg.Brokers, cfg.Log); err != nil {
 			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 		}
 	}
 	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
-	if UsesEngine {
-		if err := b.convert(ctx); err != nil {
-			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
-		}
-		b.store = newStore(b)
-		b.parts = b.store
+	if err := b.convert(ctx); err != nil {
+		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 	}
+	b.store = logstore.New(storeConfig(b))
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
-		Queued: b.queued,
+		Queued: b.store.Queued,
 	})
 	b.consumers = newConsumers(ctx, b)
 	b.engine = embedded.New(b.embedded(ctx))
 	b.openGate(ctx)
-	b.isolation, err = cluster.NewIsolation(cluster.IsolationConfig{
-		Name: cfg.Name, Data: cfg.Data, Standalone: !cfg.clustered() || UsesEngine, Incomplete: cfg.Strange, Blocked: cfg.Shut, Checkpoint: cfg.Noted, Secret: cfg.Secret,
-	})
-	if err == nil {
-		err = b.start(ctx)
-	}
-	if err != nil {
+	if err := b.start(ctx); err != nil {
 		b.Close()
 		if errors.Is(err, errRegionConverts) {
 			return Open(ctx, cfg)
@@ -164,43 +138,19 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 		}
 	}
 	c.Teams = b.teams.Accounts
-	if b.store != nil {
-		c.Parts = b.store
-		c.Failing = b.store.Failing
-	}
+	// Logs do not need JetStream. A new cluster elects its meta leader at once.
+	c.CanSkipElection = func() bool { return b.cfg.SkipElection && b.roster != nil && b.roster.Check() == nil }
+	c.Parts = b.store
+	c.Failing = b.store.Failing
 	c.Recovered = func() {
-		b.blocks.Recovered()
 		if !b.cfg.clustered() {
 			b.consumers.Cursors().Discover()
 		}
-		if !b.cfg.clustered() && b.hasNode() {
-			b.warnUnpaused(upgrade.PauseGroups(b.server()))
-		}
 	}
-	c.LeadingConsumer = func(s *server.Server, account, stream, consumer string) {
-		if id, err := geo.ParseCommitLog(stream); err == nil && account == datadir.AppAccount && b.hasNode() {
-			b.warnUnpaused(upgrade.PauseGroup(s, id, consumer))
-		}
-	}
-	c.Unloadable = b.blocks.Unloadable
-	c.Leading = func(s *server.Server, account, stream string) {
-		b.isolation.Elected(s, account, stream)
-		b.installTapAtLeader(s, account, stream)
-		if id, err := geo.ParseCommitLog(stream); err == nil {
-			b.consumers.Cursors().Elected(id)
-		}
-	}
+	c.Leading = b.protectStream
 	c.Before = func(opts *server.Options) error {
-		if err := b.stale.Remove(); err != nil {
-			return fmt.Errorf("remove a copy that must be rebuilt: %w", err)
-		}
-		if err := b.blocks.Prepare(b.engine.FailedToDecompress()); err != nil {
+		if err := b.startStore(ctx); err != nil {
 			return err
-		}
-		if b.store != nil {
-			if err := b.startStore(ctx); err != nil {
-				return err
-			}
 		}
 		if b.cfg.Memory != nil {
 			opts.JetStreamMaxCatchup = min(b.cfg.Memory.Publishes()/2, 64<<20) // at most the server's default
@@ -208,25 +158,16 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 		if b.logins != nil {
 			b.logins.Before(opts)
 		}
-		return b.isolation.Hide(opts)
+		return nil
 	}
 	c.Install = func(s *server.Server, use func()) error {
 		if !b.cfg.clustered() && b.cfg.LeafListen == "" {
 			shortcutAcks(s, b.cfg.Log) // before the gate, because the server tries the mappings in order
 		}
-		err := b.gate.Install(s, func() {
-			use()
-			b.isolation.Started()
-		})
+		err := b.gate.Install(s, use)
 		return errors.Join(err, b.teams.Install(s), b.redirects.Apply(b.teams), virtualBroker{b}.holdPulls(s))
 	}
 	return c
-}
-
-func (b *Broker) warnUnpaused(err error) {
-	if err != nil {
-		b.cfg.Log.Warn("a group may deliver messages of another region's share until its consumer is imported", "error", err)
-	}
 }
 
 func (b *Broker) start(ctx context.Context) error {
@@ -234,25 +175,19 @@ func (b *Broker) start(ctx context.Context) error {
 		return err
 	}
 	b.api = b.engine.API()
-	b.startedAPI.Store(b.api)
-	b.seals = &storage.SealStreams{API: b.api, Token: b.token, Brokers: b.cfg.Brokers, AllReported: func() bool { return b.reports.AllReported(b.cfg.Brokers) }}
-	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, &b.stale, b.reports).WithStore(b.store, b.roster)
-	if err := b.blocks.Start(ctx, b.api); err != nil {
-		return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
-	}
+	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, b.store, b.roster, b.reports)
 	if err := b.memory.Start(ctx, b.api.System); err != nil {
 		return fmt.Errorf("%w: apply the memory budget: %w", embedded.ErrStart, err)
 	}
-	b.reader = partapi.NewReader(b.api, b, b.parts, holeReasons{b})
+	b.reader = partapi.NewReader(b.api, b, b.store, holeReasons{b})
 	b.directGets = partapi.NewDirectGets(b.reader, partClients{b}, b.memory)
 	b.virtual = newVirtual(b)
 	b.hasVirtual.Store(true)
-	if err := b.serveParts(); err != nil {
+	if err := errors.Join(b.serveParts(), b.serveBuckets()); err != nil {
 		return fmt.Errorf("%w: serve the readers of logs: %w", embedded.ErrStart, err)
 	}
-	imports := upgrade.NewConsumerImport(b.cfg.Name, b.api, b.consumers, b.cfg.Log)
-	b.consumers.Start(b.api, imports)
-	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.cfg.NoOwn, b.virtual)
+	b.consumers.Start(b.api)
+	b.own = tenants.NewClientStreams(b.api, &partapi.API{Reader: b.reader, Annotations: partAnnotations{b}}, b.buckets, b.cfg.NoOwn, b.virtual)
 	b.own.Reserve(b.cfg.Shut)
 	var err error
 	b.serveAPI, err = b.own.ServeGroups(b.gate.ProtectedAPI(), b.consumers, b.isGroup)
@@ -261,9 +196,9 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.earlyAPI.Release(b.serveAPI)
 	if b.cfg.clustered() {
-		b.reports.Exchange(b.engine, b.cfg.Brokers, b.cfg.Stalled)
-		reads := storage.ReadServer{Parts: b.parts, Sender: b.Sender, Suspect: holeReasons{b}.Suspect}
-		if err := errors.Join(b.leads().ServeEchoes(), b.api.ServeBatches(b.cfg.Name, b.reports), reads.Serve(b.api.Conn, b.cfg.Name)); err != nil {
+		b.reports.Exchange(b.api, b.cfg.Stalled)
+		reads := logreader.Server{Store: b.store, Sender: b.Sender}
+		if err := reads.Serve(b.api.Conn, b.cfg.Name); err != nil {
 			return fmt.Errorf("%w: serve the other brokers: %w", embedded.ErrStart, err)
 		}
 	}
@@ -271,48 +206,16 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.awaitJetStream(ctx); err != nil {
 		return err
 	}
-	if err := b.reports.CheckReleases(ctx, b.cfg.Brokers); err != nil {
+	if err := b.joinCluster(ctx); err != nil {
 		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 	}
-	if b.store != nil {
-		if err := b.joinCluster(ctx); err != nil {
-			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
-		}
-		if err := upgrade.Finish(ctx, b.cfg.Data, b.api); err != nil {
-			return fmt.Errorf("%w: %w", embedded.ErrStart, err)
-		}
-	}
-	if b.hasNode() {
-		b.runUntilClose(ctx, imports.Run)
+	if err := upgrade.Finish(ctx, b.cfg.Data, b.api); err != nil {
+		return fmt.Errorf("%w: %w", embedded.ErrStart, err)
 	}
 	b.joined.Store(true)
-	again, err := b.isolation.Join(ctx, b.api, b.Inventory)
-	if again {
-		err = b.engine.Restart(ctx)
-	}
-	if err != nil {
-		return err
-	}
 	b.applyTeamLimits()
-	if b.store != nil {
-		b.store.AwaitProducers(ctx)
-		return nil
-	}
-	if b.hasNode() {
-		b.runUntilClose(ctx, b.takeOverDirectGets)
-	}
-	if b.cfg.clustered() && b.hasNode() {
-		b.runUntilClose(ctx, b.consumers.PrepareCluster)
-		b.runUntilClose(ctx, b.seals.Maintain)
-		b.runUntilClose(ctx, func(ctx context.Context) { upgrade.MoveSeals(ctx, b.seals) })
-	}
+	b.store.AwaitProducers(ctx)
 	return nil
-}
-
-// hasNode reports whether a node runs the broker. Without one, as during a restore, the broker leaves stored data as it is.
-func (b *Broker) hasNode() bool {
-	_, isNode := b.cfg.Catalog.(holeRecords)
-	return isNode
 }
 
 // runUntilClose starts a task with the values of ctx. Close cancels it, and waits for it. It may be called only by Open.
@@ -350,9 +253,6 @@ func (b *Broker) Infos() *access.Infos { return &b.infos }
 // Virtual returns the server that presents each log as one stream.
 func (b *Broker) Virtual() *virtual.Server { return b.virtual }
 
-// Blocks returns this broker's block files.
-func (b *Broker) Blocks() *blocks.Manager { return b.blocks }
-
 // Await retries attempt on temporary errors, as occur while brokers start together. In a cluster it retries until ctx
 // is cancelled, and logs what it is waiting for.
 func (b *Broker) Await(ctx context.Context, what string, attempt func() error) error {
@@ -381,17 +281,12 @@ func (b *Broker) Restart(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
-	if b.store != nil {
-		b.store.AwaitProducers(ctx)
-	}
+	b.store.AwaitProducers(ctx)
 	return nil
 }
 
 // stopStore stops the storage engine. It needs the server, to hand over its leaderships and to send its last acknowledgements.
 func (b *Broker) stopStore() {
-	if b.store == nil {
-		return
-	}
 	if err := b.store.Stop(); err != nil {
 		b.cfg.Log.Warn("the storage has stopped without a checkpoint, so the next start replays its WAL", "error", err)
 	}
@@ -418,14 +313,11 @@ func (b *Broker) Memory() *membudget.Budget { return b.cfg.Memory }
 // MaxPayload returns the maximum message size in bytes.
 func (b *Broker) MaxPayload() int64 { return b.cfg.MaxPayload }
 
-// Stored returns the number of bytes that count against Config.MaxStore: this server's copies of all streams,
-// including those of clients and teams.
+// Stored returns the number of bytes that count against Config.MaxStore: this broker's copies of all logs, before
+// compression, and of the streams of clients and teams.
 func (b *Broker) Stored() (uint64, error) {
 	stored, err := embedded.Stored(b.server())
-	if b.store != nil {
-		stored += b.store.Stored()
-	}
-	return stored, err
+	return stored + b.store.Stored(), err
 }
 
 // Conn returns the agent's connection in account APP, for services and administration. The Broker owns and closes it.
@@ -435,31 +327,20 @@ func (b *Broker) Conn() *nats.Conn { return b.api.Conn }
 // done to progress. Producers get "no responders" while their log changes its leader. If some
 // streams could not be transferred, the error wraps ErrStillLeads and the next call retries them.
 func (b *Broker) HandOver(ctx context.Context, fit func(broker string) bool, progress func(done, total int)) error {
-	if b.store != nil {
-		return b.handOverShards(ctx, fit, progress)
-	}
-	return b.leads().HandOver(ctx, b.reports.CaughtUp(fit), progress)
+	return b.handOverShards(ctx, fit, progress)
 }
 
-// Rebalance transfers the leadership of one stream to a broker that leads at least two fewer, and reports whether it did.
+// Rebalance transfers leaderships of shards or streams to brokers that lead clearly fewer, and reports whether it did.
 func (b *Broker) Rebalance(ctx context.Context, fit func(broker string) bool) (moved bool, err error) {
-	if b.store != nil {
-		if moved, err := b.store.Rebalance(ctx, fit); moved || err != nil {
-			return moved, err
-		}
+	if moved, err := b.store.Rebalance(ctx, fit); moved || err != nil {
+		return moved, err
 	}
-	return b.leads().Rebalance(ctx, b.reports.CaughtUp(fit))
+	return b.leads().Rebalance(ctx, fit)
 }
-
-// Outdated returns the other brokers of the cluster that run 0.5.0 or an earlier release.
-func (b *Broker) Outdated() []string { return b.reports.Outdated() }
 
 // TakeLead makes this broker the leader of a replicated log.
 func (b *Broker) TakeLead(ctx context.Context, id geo.CommitLog) error {
-	if b.store != nil {
-		return b.store.TakeLead(ctx, id)
-	}
-	return b.leads().TakeLead(ctx, id)
+	return b.store.TakeLead(ctx, id)
 }
 
 // Reports returns the other brokers' reports about the logs that they lead.
@@ -467,7 +348,7 @@ func (b *Broker) Reports() *cluster.Reports { return b.reports }
 
 // KnownLeader returns the broker that leads a log with a quorum, from local knowledge only.
 func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
-	if b.cfg.clustered() && b.api.Leads(id.Stream()) {
+	if b.cfg.clustered() && b.store.Leads(id) {
 		return b.cfg.Name, true
 	}
 	report := b.reports.Of(id)
@@ -477,8 +358,8 @@ func (b *Broker) KnownLeader(id geo.CommitLog) (name string, known bool) {
 // Archives returns the backup and restore interface for this broker's streams.
 func (b *Broker) Archives() *snapshot.Archives {
 	return &snapshot.Archives{
-		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect, Secret: b.cfg.Secret, Compressed: b.cfg.Compressed,
-		Cursors: b.consumers.Export, Seals: b.seals, Store: b.store,
+		API: b.api, Server: b.server, Teams: b.teams.Names, Connect: b.engine.Connect,
+		Cursors: b.consumers.Export, Store: b.store,
 	}
 }
 
@@ -494,7 +375,6 @@ func (b *Broker) Close() error {
 		b.tasks.Wait()
 		b.consumers.Close()
 		b.reports.Close()
-		b.blocks.Close()
 		b.engine.End()
 		b.stopStore()
 		b.memory.Close()

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/embedded"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -46,7 +46,7 @@ func deadline(t testing.TB) context.Context {
 
 func openOrigin(t testing.TB, b *Broker) *CommitLog {
 	t.Helper()
-	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
+	l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -55,7 +55,7 @@ func openOrigin(t testing.TB, b *Broker) *CommitLog {
 
 func openReplica(t testing.TB, b *Broker, first geo.Offset) *CommitLog {
 	t.Helper()
-	l, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, First: first})
+	l, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: orders, First: first})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,7 +124,7 @@ func printable(e entry.Entry) string {
 	return fmt.Sprintf("%d at %d %q header %.300q body %.100q (%d bytes)", e.Offset, e.Time, e.Subject, e.Header, e.Body, len(e.Body))
 }
 
-func appendAll(t testing.TB, l *CommitLog, cfg storage.AppenderConfig, entries []entry.Entry) {
+func appendAll(t testing.TB, l *CommitLog, cfg logstore.AppenderConfig, entries []entry.Entry) {
 	t.Helper()
 	a, err := l.Appender(deadline(t), cfg)
 	if err != nil {

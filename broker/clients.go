@@ -17,7 +17,6 @@ import (
 	"geomq/broker/access/tenants"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/log/gate"
-	"geomq/broker/log/storage"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/wire"
@@ -30,7 +29,7 @@ import (
 func (b *Broker) openGate(ctx context.Context) {
 	cfg := gate.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Server: b.server, Shut: b.cfg.Shut, Protected: b.cfg.Protected, SystemAccount: access.SystemAccount, Permit: b.cfg.Permit,
-		Token: func(purpose string) string { return access.Token(b.cfg.Secret, purpose) },
+		Token: b.token,
 		Wire:  b.engine.Wire, Closed: b.engine.Closed, Log: b.cfg.Log,
 	}
 	cfg.Clustered = b.cfg.clustered()
@@ -48,13 +47,14 @@ func (b *Broker) Block(topics []geo.Topic) error {
 	return b.gate.Block(topics)
 }
 
-// DiscardQueued drops the publishes that a log has received but not begun to store. Their producers get no reply. It does
-// not wait for the disk.
-func (b *Broker) DiscardQueued(id geo.CommitLog) error {
-	if b.store != nil { // it queues none, apart from those that wait for Config.Reserved
-		return nil
+// SetDeposed says whether this broker has lost the lease of its region's master. Publishes that were accepted before Block, and have
+// waited for a stalled disk, are then dropped. Those that are already being written get no acknowledgement, because the next master
+// does not have them.
+func (b *Broker) SetDeposed(deposed bool) {
+	b.deposed.Store(deposed)
+	if deposed {
+		b.store.DiscardQueued()
 	}
-	return storage.DiscardQueued(b.server(), id)
 }
 
 // OwnStreams lists the streams that clients, including teams, have created in this region.
@@ -177,22 +177,13 @@ func (b *Broker) Subscriptions() (subjects []string, err error) {
 	return subjects, nil
 }
 
-// Sender returns a Sender on the first of the streams that this broker has, or on any stream if there are none.
-func (b *Broker) Sender(streams []string) (*embedded.Sender, error) {
-	if b.store != nil {
-		streams = nil
-	}
-	return b.senders.Get(b.server(), streams)
-}
+// Sender returns the Sender for deliveries to clients.
+func (b *Broker) Sender() (*embedded.Sender, error) { return b.engine.Sender() }
 
 // Monitoring serves the NATS monitoring endpoints with secrets redacted. While no server is running, it reports on the
 // last one.
 func (b *Broker) Monitoring() http.Handler {
-	parts := func() []server.StreamDetail { return nil }
-	if b.store != nil {
-		parts = b.store.Details
-	}
-	return access.Monitoring(b.server, parts, b.virtual, b.consumers)
+	return access.Monitoring(b.server, b.store.Details, b.virtual, b.consumers)
 }
 
 // Leafs lists the leaf nodes attached to this broker, and their streams that also capture any of the logs' topics.
@@ -335,4 +326,13 @@ func (b *Broker) SetBroadcast(logs map[geo.LogName]geo.Topics) error {
 // Fetch serves a request that has arrived at FetchSubject. It does not wait for messages.
 func (b *Broker) Fetch(m *nats.Msg) {
 	b.virtual.Fetch(strings.TrimPrefix(m.Subject, access.FetchSubject), m.Reply, m.Data)
+}
+
+// protectStream keeps a conditional publish from stopping a replicated JetStream stream, such as a bucket or a client's own.
+func (b *Broker) protectStream(s *server.Server, account, stream string) {
+	err := embedded.CheckLastMessageID(s, account, stream)
+	if err != nil {
+		b.cfg.Log.Error("a publish with a wrong Nats-Expected-Last-Msg-Id would stop this stream; restart this broker",
+			"stream", stream, "error", err)
+	}
 }

@@ -16,13 +16,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/cluster"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/geo/users"
@@ -151,7 +149,7 @@ func TestCluster(t *testing.T) {
 		var all sync.WaitGroup
 		for _, b := range brokers {
 			all.Go(func() {
-				if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+				if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 					t.Error(err)
 				}
 			})
@@ -174,21 +172,15 @@ func TestCluster(t *testing.T) {
 	})
 	t.Run("users log in at any broker", func(t *testing.T) { usersAtAnyBroker(t, brokers) })
 	t.Run("a fetch returns no more than requested", func(t *testing.T) { checkFetchLimit(t, brokers) })
-	t.Run("GroupSubjects matches the server's Raft subjects", func(t *testing.T) { checkRaftSubjects(t, brokers) })
-	for name, w := range writers {
-		t.Run("a replica while its leader steps down, "+name, func(t *testing.T) { appendDuringStepDowns(t, brokers, name, w) })
-	}
-	t.Run("copies are rebuilt while another broker opens the log", func(t *testing.T) { renewWhileOpening(t, brokers) })
+	t.Run("a replica while its leader steps down", func(t *testing.T) { appendDuringStepDowns(t, brokers) })
 	t.Run("the next leader deduplicates restored entries", func(t *testing.T) { retriesAtTheNextLeader(t, brokers) })
 	t.Run("a reader at a lagging follower misses nothing", func(t *testing.T) { readAtLaggingFollower(t, brokers) })
 	t.Run("a reader at a broker without a copy", func(t *testing.T) { readWithoutCopy(t, brokers) })
-	t.Run("a reader at a corrupt follower", func(t *testing.T) { readAtCorruptFollower(t, brokers) })
-	t.Run("Raft internals", func(t *testing.T) { checkRaftInternals(t, brokers) })
 	t.Run("a bucket whose log begins with a gap stops no broker", func(t *testing.T) { bucketAfterGap(t, brokers) })
 	t.Run("all copies skip a large range", func(t *testing.T) { skipOnAllCopies(t, brokers) })
 	t.Run("entries keep their age and can be republished", func(t *testing.T) {
 		t.Parallel()
-		l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
+		l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: geo.CommitLog{Log: "AGES", Queue: geo.SoleQueue, Origin: "eu-west"}, Replicas: 3})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -223,7 +215,7 @@ func TestClusterQueuesSurviveRestarts(t *testing.T) {
 // checkLeaderReports leaves only one broker running.
 func checkLeaderReports(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REPORTED", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -237,12 +229,12 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	knownToAll(l.broker, 10)
 	for first := l.broker; l.broker == first; l = atLeader(t, brokers, l) {
 		stepDown(first, id)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 10}, makeEntries(11, 15))
+	appendAll(t, l, logstore.AppenderConfig{Last: 10}, makeEntries(11, 15))
 	knownToAll(l.broker, 15)
 
 	for _, b := range brokers {
@@ -251,9 +243,6 @@ func checkLeaderReports(t *testing.T, brokers []*Broker) {
 		}
 	}
 	await(t, func() bool { _, known := l.broker.KnownLeader(id); return !known })
-	if !UsesEngine && !l.broker.server().JetStreamIsStreamLeader(datadir.AppAccount, id.Stream()) {
-		t.Error("the loss of quorum was not detected before the leader stepped down, which takes seconds")
-	}
 }
 
 // checkFetchLimit checks that only one broker serves a fetch, whichever receives it. Clients drop excess messages.
@@ -276,21 +265,6 @@ func checkFetchLimit(t *testing.T, brokers []*Broker) {
 			if sent := info.Delivered.Consumer; sent != uint64(got+10) {
 				t.Fatalf("%s sent %d entries for requests of %d", b.Name(), sent, got+10)
 			}
-		}
-	}
-}
-
-// checkRaftSubjects fails if a new nats-server version changes the subjects of Raft groups. A broker could then vote on
-// logs whose tail it has lost, so cluster.Isolation must be updated.
-func checkRaftSubjects(t *testing.T, brokers []*Broker) {
-	skipOnEngine(t, "a Raft group for each log")
-	for _, b := range brokers {
-		subjects, err := cluster.GroupSubjects(b.cfg.Data)
-		if err != nil || len(subjects) == 0 {
-			t.Errorf("%s has a copy of a log, and finds the subjects %q, %v", b.Name(), subjects, err)
-		}
-		for _, subject := range subjects {
-			await(t, func() bool { return b.server().SystemAccount().SubscriptionInterest(subject) })
 		}
 	}
 }
@@ -322,13 +296,12 @@ func TestDuplicateBrokerNameIsRejected(t *testing.T) {
 
 // appendDuringStepDowns appends to a replicated replica while its leader repeatedly steps down, and resumes from Extent
 // after each failure.
-func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w writer) {
-	id := geo.CommitLog{Log: geo.LogName(fmt.Sprintf("R%d", len(name))), Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 3})
+func appendDuringStepDowns(t *testing.T, brokers []*Broker) {
+	id := geo.CommitLog{Log: "STEPS", Queue: geo.SoleQueue, Origin: "eu-west"}
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
-	l.as(w)
 	batch := geo.Offset(1000)
 	if testing.Short() {
 		batch = 100
@@ -337,10 +310,10 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 	all := makeEntries(1, last)
 	attempts := 0
 	for end := geo.Offset(0); end < last; attempts++ {
-		if w == direct {
+		if attempts%2 == 1 { // the others may be forwarded
 			l = atLeader(t, brokers, l)
 		}
-		a, err := l.Appender(deadline(t), storage.AppenderConfig{Last: end})
+		a, err := l.Appender(deadline(t), logstore.AppenderConfig{Last: end})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -365,52 +338,24 @@ func appendDuringStepDowns(t *testing.T, brokers []*Broker, name string, w write
 	sameEntries(t, readTo(t, l, 1, last), all)
 }
 
-// renewWhileOpening simulates brokers that return one by one after a power failure. Each requests the configured number
-// of copies while the first rebuilds them.
-func renewWhileOpening(t *testing.T, brokers []*Broker) {
-	skipOnEngine(t, "copies that diverge after a power failure")
-	cfg := streams.LogConfig{ID: geo.CommitLog{Log: "RENEWED", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"renewed.>"}, Replicas: len(brokers), Fenced: true}
-	l, err := brokers[0].OpenOrigin(deadline(t), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	renewed := make(chan error)
-	go func() { renewed <- l.RenewCopies(deadline(t)) }()
-	await(t, func() bool {
-		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
-		return err == nil && info.Config.Replicas == 1
-	})
-	if _, err := brokers[1].OpenOrigin(deadline(t), cfg); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-renewed; err != nil {
-		t.Fatal(err)
-	}
-	await(t, func() bool {
-		info, err := brokers[1].api.StreamInfo(deadline(t), cfg.ID.Stream())
-		return err == nil && cluster.Settled(info, len(brokers)) == len(brokers)
-	})
-}
-
 // skipOnAllCopies skips more offsets than could be filled individually, as recovery after a power failure must, and
 // checks every copy.
 func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 	const through = 1_000_000_000
 	id := geo.CommitLog{Log: "LEAPS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l = atLeader(t, brokers, l)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))
 	skip(t, l, 10, through)
-	appendAll(t, l, storage.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
+	appendAll(t, l, logstore.AppenderConfig{Last: through}, makeEntries(through+1, through+5))
 	skip(t, l, through+5, through+8)
 	for _, b := range brokers {
 		await(t, func() bool {
-			own, err := b.OwnCopies()
-			has := own[id].Extent
-			return err == nil && has.First == 1 && has.Last == through+8 && has.Entries == 15
+			has := b.OwnCopies()[id]
+			return has.First == 1 && has.Last == through+8 && has.Entries == 15
 		})
 	}
 	sameEntries(t, readTo(t, l, 1, through+5), append(makeEntries(1, 10), makeEntries(through+1, through+5)...))
@@ -418,17 +363,14 @@ func skipOnAllCopies(t *testing.T, brokers []*Broker) {
 
 func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "LAGS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
+	l, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: len(brokers)})
 	if err != nil {
 		t.Fatal(err)
 	}
 	l = atLeader(t, brokers, l)
 	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
 	at := must.Get(follower.Lookup(deadline(t), id))(t)
-	if !UsesEngine { // its followers learn of a commit only at the leader's next tick
-		defer pauseFollower(t, l, follower)()
-	}
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 3))
 
 	r := must.Get(at.Read(deadline(t), 1, 1<<20))(t)
 	defer r.Close()
@@ -438,32 +380,13 @@ func readAtLaggingFollower(t *testing.T, brokers []*Broker) {
 	}
 }
 
-// pauseFollower keeps a follower from applying entries. Meanwhile it must not be eligible as a leader.
-func pauseFollower(t *testing.T, l *CommitLog, follower *Broker) (resume func()) {
-	var raft server.RaftNode
-	await(t, func() bool {
-		stream, err := private.StreamOf(follower.server(), datadir.AppAccount, l.id.Stream())
-		if err == nil {
-			raft, err = stream.Raft()
-		}
-		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
-	})
-	t.Cleanup(raft.ResumeApply)
-	eligible := l.broker.reports.CaughtUp(func(string) bool { return true })
-	await(t, func() bool { return !eligible(follower.Name()) })
-	return func() {
-		raft.ResumeApply()
-		await(t, func() bool { return eligible(follower.Name()) })
-	}
-}
-
 // A broker without a copy reads from the leader, also entries that exceed max_payload together with the reply's framing.
 func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	id := geo.CommitLog{Log: "REMOTE", Queue: geo.SoleQueue, Origin: "eu-west"}
-	l := must.Get(brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: 1}))(t)
+	l := must.Get(brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: id, Replicas: 1}))(t)
 	var other *Broker
 	for _, b := range brokers {
-		if _, err := b.parts.Open(id); err != nil {
+		if _, err := b.store.Open(id); err != nil {
 			other = b
 		}
 	}
@@ -473,7 +396,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	for i := range 4 {
 		all[len(all)-5-i].Body = make([]byte, other.MaxPayload()*3/4)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, all)
+	appendAll(t, l, logstore.AppenderConfig{}, all)
 	if err := l.DeleteEntries(deadline(t), []geo.Offset{n + 7}); err != nil {
 		t.Fatal(err)
 	}
@@ -487,7 +410,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	if entries, err := r.Next(short); len(entries) > 0 || !errors.Is(err, context.DeadlineExceeded) {
 		t.Fatalf("at the end: %d entries, %v", len(entries), err)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: n + 3000}, makeEntries(n+3001, n+3001))
+	appendAll(t, l, logstore.AppenderConfig{Last: n + 3000}, makeEntries(n+3001, n+3001))
 	sameEntries(t, upTo(t, r, n+3001), makeEntries(n+3001, n+3001))
 	if info := must.Get(other.api.StreamInfo(deadline(t), id.Stream()))(t); info.State.Consumers > 0 {
 		t.Errorf("the stream has %d consumers", info.State.Consumers)
@@ -505,7 +428,7 @@ func readWithoutCopy(t *testing.T, brokers []*Broker) {
 	if err := l.broker.Remove(deadline(t), id); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, logreader.ErrReader) {
 		t.Errorf("after the log was removed: %v", err)
 	}
 }
@@ -515,51 +438,6 @@ type noReasons struct{}
 
 func (noReasons) Explained(context.Context, geo.CommitLog) (geo.Ranges, error) { return nil, nil }
 func (noReasons) Suspect(geo.CommitLog, geo.Offset)                            {}
-
-// A follower's copy has a hole that the others do not have.
-func readAtCorruptFollower(t *testing.T, brokers []*Broker) {
-	skipOnEngine(t, "holes that only one copy has")
-	id := geo.CommitLog{Log: "CORRUPT", Queue: geo.SoleQueue, Origin: "us-east"}
-	l, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: id, Replicas: len(brokers)})
-	if err != nil {
-		t.Fatal(err)
-	}
-	l = atLeader(t, brokers, l)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 9))
-	follower := brokers[slices.IndexFunc(brokers, func(b *Broker) bool { return b != l.broker })]
-	var local private.Copy
-	await(t, func() (ok bool) {
-		local, ok = follower.api.LocalCopy(id.Stream())
-		return ok && local.End() == 9
-	})
-	at, err := follower.Lookup(deadline(t), id)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if removed, err := local.Store.RemoveMsg(5); !removed {
-		t.Fatal(err)
-	}
-	for _, e := range makeEntries(4, 5) {
-		if when, err := at.OriginTime(deadline(t), e.Offset); err != nil || !when.Equal(e.When()) {
-			t.Errorf("offset %d has the time %v, %v, want %v", e.Offset, when, err, e.When())
-		}
-	}
-	r := replayed(t, at, 1)
-	sameEntries(t, upTo(t, r, 9), makeEntries(1, 9))
-	appendAll(t, l, storage.AppenderConfig{Last: 9}, makeEntries(10, 11))
-	sameEntries(t, upTo(t, r, 11), makeEntries(10, 11))
-}
-
-// If this fails, a failed broker is detected only by the server's timeouts. Update private/raft.go.
-func checkRaftInternals(t *testing.T, brokers []*Broker) {
-	nodes, err := private.RaftNodes(brokers[0].server())
-	if err != nil || len(nodes) == 0 || nodes[0].ID() != private.RaftID(brokers[0].Name()) {
-		t.Fatalf("%d Raft nodes, %v", len(nodes), err)
-	}
-	if _, err := private.PostponeHeartbeat(nodes[0]); err != nil {
-		t.Error(err)
-	}
-}
 
 // atLeader returns the log's handle on the broker that leads it.
 func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
@@ -572,31 +450,18 @@ func atLeader(t *testing.T, brokers []*Broker, l *CommitLog) *CommitLog {
 				at, err = b.Lookup(deadline(t), l.id)
 			}
 		}
-		return err == nil && at != nil && writesDirectly(at)
+		return err == nil && at != nil && at.Leads()
 	})
 	return at
-}
-
-// writesDirectly reports whether Appenders can call the server directly for the log.
-func writesDirectly(l *CommitLog) bool {
-	if UsesEngine {
-		return l.broker.store.Leads(l.id)
-	}
-	_, err := private.WriterOf(l.broker.server(), datadir.AppAccount, l.id.Stream())
-	return err == nil
 }
 
 // stepDown asks the leader to step down. It ignores the timeout that occurs while there is none.
 func stepDown(b *Broker, id geo.CommitLog) {
 	ctx, cancel := context.WithTimeout(context.Background(), 200*time.Millisecond)
 	defer cancel()
-	if UsesEngine && b.store.Leads(id) {
+	if b.store.Leads(id) {
 		_ = b.store.HandOver(ctx, func(string) bool { return true }, func(int, int) {})
 		return
 	}
-	if UsesEngine {
-		_ = b.TakeLead(ctx, id)
-		return
-	}
-	_ = b.api.Call(ctx, "STREAM.LEADER.STEPDOWN."+id.Stream(), nil, nil)
+	_ = b.TakeLead(ctx, id)
 }

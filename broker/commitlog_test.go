@@ -7,10 +7,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -18,32 +16,28 @@ import (
 
 func TestReplicaMayBeginAnywhere(t *testing.T) {
 	t.Parallel()
-	for name, w := range writers {
-		t.Run(name, func(t *testing.T) {
-			cfg := testConfig(t, "eu-west")
-			b := openBroker(t, cfg)
-			l := openReplica(t, b, 1_000_001).as(w)
-			if e := extentOf(t, l); e.First != 1_000_001 || e.Last != 1_000_000 || e.Entries != 0 {
-				t.Fatalf("new replica holds %+v", e)
-			}
-			want := makeEntries(1_000_001, 1_000_500)
-			appendAll(t, l, storage.AppenderConfig{Last: 1_000_000}, want)
-			sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
-			// The first offset applies only at creation.
-			again := openReplica(t, b, 2_000_000)
-			if e := extentOf(t, again); e.First != 1_000_001 || e.Last != 1_000_500 {
-				t.Fatalf("opened again, it holds %+v", e)
-			}
-			b.Close()
-			again = openReplica(t, openBroker(t, cfg), 3_000_000)
-			sameEntries(t, readTo(t, again, 1_000_001, 1_000_500), want)
-		})
+	cfg := testConfig(t, "eu-west")
+	b := openBroker(t, cfg)
+	l := openReplica(t, b, 1_000_001)
+	if e := extentOf(t, l); e.First != 1_000_001 || e.Last != 1_000_000 || e.Entries != 0 {
+		t.Fatalf("new replica holds %+v", e)
 	}
+	want := makeEntries(1_000_001, 1_000_500)
+	appendAll(t, l, logstore.AppenderConfig{Last: 1_000_000}, want)
+	sameEntries(t, readTo(t, l, 1_000_001, 1_000_500), want)
+	// The first offset applies only at creation.
+	again := openReplica(t, b, 2_000_000)
+	if e := extentOf(t, again); e.First != 1_000_001 || e.Last != 1_000_500 {
+		t.Fatalf("opened again, it holds %+v", e)
+	}
+	b.Close()
+	again = openReplica(t, openBroker(t, cfg), 3_000_000)
+	sameEntries(t, readTo(t, again, 1_000_001, 1_000_500), want)
 }
 
 func TestTrimRemovesFromTheFront(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 100))
 	for _, step := range []struct{ trim, first geo.Offset }{{1, 1}, {41, 41}, {20, 41}, {101, 101}} {
 		if err := l.Trim(deadline(t), step.trim); err != nil {
 			t.Fatal(err)
@@ -52,10 +46,10 @@ func TestTrimRemovesFromTheFront(t *testing.T) {
 			t.Fatalf("after trimming to %d the extent is %+v", step.trim, e)
 		}
 	}
-	if err := l.Trim(deadline(t), 102); !errors.Is(err, storage.ErrBeyondEnd) {
+	if err := l.Trim(deadline(t), 102); !errors.Is(err, logstore.ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 100}, makeEntries(101, 110))
+	appendAll(t, l, logstore.AppenderConfig{Last: 100}, makeEntries(101, 110))
 	sameEntries(t, readTo(t, l, 101, 110), makeEntries(101, 110))
 }
 
@@ -79,7 +73,7 @@ func TestTrimLiveOrigin(t *testing.T) {
 	if e := extentOf(t, origin); e.First != 11 || e.Last != 11 {
 		t.Fatalf("after trimming to 11 and one write the extent is %+v", e)
 	}
-	if err := origin.Trim(deadline(t), 13); !errors.Is(err, storage.ErrBeyondEnd) {
+	if err := origin.Trim(deadline(t), 13); !errors.Is(err, logstore.ErrBeyondEnd) {
 		t.Fatalf("got %v", err)
 	}
 }
@@ -91,7 +85,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 			cfg.SyncAlways = sync
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
-			appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 700))
+			appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 700))
 			epochs := geo.Epochs{{Number: 1, First: 1}, {Number: 2, PrevEnd: 700, First: 10_701}}
 			if err := l.SetEpochs(deadline(t), epochs); err != nil {
 				t.Fatal(err)
@@ -105,13 +99,13 @@ func TestRestartKeepsEverything(t *testing.T) {
 				t.Fatal("a restart shows another server id")
 			}
 			l, err := b.Lookup(deadline(t), orders)
-			if err != nil || l.Role() != streams.Replica {
+			if err != nil || l.Role() != logdef.Replica {
 				t.Fatalf("got %v, %v", l, err)
 			}
 			if e := extentOf(t, l); e.Last != 700 || e.Entries != 700 || e.Epochs.String() != epochs.String() {
 				t.Fatalf("the log holds %+v", e)
 			}
-			appendAll(t, l, storage.AppenderConfig{Last: 700}, makeEntries(701, 710))
+			appendAll(t, l, logstore.AppenderConfig{Last: 700}, makeEntries(701, 710))
 			sameEntries(t, readTo(t, l, 1, 710), makeEntries(1, 710))
 		})
 	}
@@ -136,19 +130,19 @@ func TestLookupAndList(t *testing.T) {
 	}
 	openOrigin(t, b)
 	other := geo.CommitLog{Log: "ORDERS", Queue: 3, Origin: "ap-south"}
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: other})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: other})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 5))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 5))
 	held, err := b.CommitLogs(deadline(t))
 	if err != nil || len(held) != 2 {
 		t.Fatalf("got %+v, %v", held, err)
 	}
-	if h := held[0]; h.ID != other || h.Role != streams.Replica || h.Extent.Last != 5 || h.Leader != "us-east-1" {
+	if h := held[0]; h.ID != other || h.Role != logdef.Replica || h.Extent.Last != 5 || h.Leader != "us-east-1" {
 		t.Errorf("got %+v", h)
 	}
-	if h := held[1]; h.ID != orders || h.Role != streams.Origin || h.Extent.Epochs.Latest().Number != 1 {
+	if h := held[1]; h.ID != orders || h.Role != logdef.Origin || h.Extent.Epochs.Latest().Number != 1 {
 		t.Errorf("got %+v", h)
 	}
 	if _, err := held, replica.SetEpochs(deadline(t), geo.FirstEpochs()); err != nil {
@@ -161,7 +155,7 @@ func TestConcurrentOpenOrigin(t *testing.T) {
 	var all sync.WaitGroup
 	for range 8 {
 		all.Go(func() {
-			if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
+			if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 				t.Error(err)
 			}
 		})
@@ -175,7 +169,7 @@ func TestConcurrentOpenOrigin(t *testing.T) {
 func TestOpenOriginUpdatesSettings(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
-	cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,
+	cfg := logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>", "refunds.*"}, MaxAge: time.Hour, MaxBytes: 1 << 20,
 		MaxEntries: 1000, DedupeWindow: time.Minute, MaxMsgSize: 1000}
 	if _, err := b.OpenOrigin(deadline(t), cfg); err != nil {
 		t.Fatal(err)
@@ -194,85 +188,16 @@ func TestOpenOriginUpdatesSettings(t *testing.T) {
 	}
 }
 
-// The streams are created as other tools might create them.
-func TestForeignStreamsAreAdoptedOrRefused(t *testing.T) {
-	skipOnEngine(t, "streams for logs")
-	t.Parallel()
-	plain := func() server.StreamConfig {
-		return server.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, Storage: server.FileStorage, Replicas: 1,
-			MaxMsgs: -1, MaxBytes: -1, MaxMsgsPer: -1, MaxMsgSize: -1, MaxConsumers: -1}
-	}
-	for name, c := range map[string]struct {
-		change func(*server.StreamConfig)
-		reason []string // empty: adopted
-	}{
-		"an ordinary stream": {func(*server.StreamConfig) {}, nil},
-		"other topics":       {func(s *server.StreamConfig) { s.Subjects = []string{"other"} }, nil},
-		"memory":             {func(s *server.StreamConfig) { s.Storage = server.MemoryStorage }, []string{"memory"}},
-		"work queue":         {func(s *server.StreamConfig) { s.Retention = server.WorkQueuePolicy }, []string{"work-queue"}},
-		"interest":           {func(s *server.StreamConfig) { s.Retention = server.InterestPolicy }, []string{"interest"}},
-		"discard new":        {func(s *server.StreamConfig) { s.Discard = server.DiscardNew }, []string{"discard: old"}},
-		"per subject":        {func(s *server.StreamConfig) { s.MaxMsgsPer = 1 }, []string{"per subject"}},
-		"time to live":       {func(s *server.StreamConfig) { s.AllowMsgTTL = true }, []string{"TTLs"}},
-		"roll-up":            {func(s *server.StreamConfig) { s.AllowRollup = true }, []string{"roll-up"}},
-		"counter":            {func(s *server.StreamConfig) { s.AllowMsgCounter = true }, []string{"counter"}},
-		"schedules":          {func(s *server.StreamConfig) { s.AllowMsgSchedules = true }, []string{"scheduled", "roll-up"}},
-		"mirror": {func(s *server.StreamConfig) { s.Subjects, s.Mirror = nil, &server.StreamSource{Name: "X"} },
-			[]string{"mirror"}},
-		"sources":   {func(s *server.StreamConfig) { s.Sources = []*server.StreamSource{{Name: "X"}} }, []string{"other streams"}},
-		"republish": {func(s *server.StreamConfig) { s.RePublish = &server.RePublish{Source: ">", Destination: "x.>"} }, []string{"republish"}},
-		"no acks":   {func(s *server.StreamConfig) { s.NoAck = true }, []string{"no acknowledgements"}},
-		"no purge":  {func(s *server.StreamConfig) { s.DenyPurge = true }, []string{"trimmed"}},
-		"async": {func(s *server.StreamConfig) { s.AllowBatchPublish, s.PersistMode = false, server.AsyncPersistMode },
-			[]string{"persist_mode"}},
-		"transform": {func(s *server.StreamConfig) {
-			s.SubjectTransform = &server.SubjectTransformConfig{Source: "orders.>", Destination: "x.>"}
-		}, []string{"subject_transform"}},
-		"a replica":   {func(s *server.StreamConfig) { s.Metadata = map[string]string{jsapi.MetaRole: "replica"} }, []string{`"replica", not "origin"`}},
-		"two at once": {func(s *server.StreamConfig) { s.Storage, s.AllowRollup = server.MemoryStorage, true }, []string{"memory", "roll-up"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			b := openBroker(t, testConfig(t, "us-east"))
-			s := plain()
-			c.change(&s)
-			if err := b.api.CreateStream(deadline(t), s); err != nil {
-				t.Fatal(err)
-			}
-			_, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}})
-			if len(c.reason) == 0 {
-				if err != nil {
-					t.Fatal(err)
-				}
-				return
-			}
-			refusedFor(t, err, c.reason)
-		})
-	}
-}
-
-func refusedFor(t *testing.T, err error, reasons []string) {
-	t.Helper()
-	var conflict *jsapi.ConflictError
-	if !errors.As(err, &conflict) || conflict.Stream != orders.Stream() || len(conflict.Differences) != len(reasons) {
-		t.Fatalf("got %v", err)
-	}
-	for _, reason := range reasons {
-		if !strings.Contains(err.Error(), reason) {
-			t.Errorf("%q doesn't name %q", err, reason)
-		}
-	}
-}
-
 func TestReplicasAreNotAdopted(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	openOrigin(t, b)
-	_, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders})
+	_, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: orders})
 	var conflict *jsapi.ConflictError
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), `"origin", not "replica"`) {
 		t.Fatalf("got %v", err)
 	}
 	overlap := geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}
-	_, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: overlap, Topics: []geo.Topic{"orders.created"}})
+	_, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: overlap, Topics: []geo.Topic{"orders.created"}})
 	if !errors.As(err, &conflict) || !strings.Contains(err.Error(), "orders.created") {
 		t.Fatalf("got %v", err)
 	}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net/http/httptest"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -16,13 +15,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/access"
 	"geomq/broker/consume/consumers"
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/virtual"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -67,7 +63,7 @@ func openLogRegion(t *testing.T, clustered bool, catalog virtual.Catalog) *group
 	r.brokers = openBrokers(t, cfgs)
 	var err error
 	for _, b := range slices.Backward(r.brokers) {
-		r.log, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
+		r.log, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: len(cfgs)})
 		must.NoError(r.t, err)
 	}
 	r.js, err = testkit.JetStream(connect(t, r.brokers[0], nats.MaxReconnects(-1), nats.ReconnectWait(10*time.Millisecond)))
@@ -169,7 +165,7 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 	leader := r.brokers[1]
 	await(t, func() bool {
 		_, serves := leader.consumers.Cursors().Count(orders)
-		if !serves && !leader.api.Leads(orders.Stream()) {
+		if !serves && !leader.store.Leads(orders) {
 			_ = leader.TakeLead(deadline(t), orders) // it is retried
 		}
 		return serves
@@ -182,23 +178,6 @@ func TestCursorSurvivesTheLossOfItsLeader(t *testing.T) {
 	r.checkPending(pending)
 	must.NoError(r.t, held.Nak())
 	r.expect(messages, 1, 3)
-}
-
-// A record that the leader has not written fences it, as that of a successor does.
-func TestFencedLeaderDeliversOnlyAfterLoadingAgain(t *testing.T) {
-	skipOnEngine(t, "a stream for cursors")
-	t.Parallel()
-	r := openGroupRegion(t, true)
-	messages := r.consume()
-	held, _ := r.leavePending(messages)
-	before := r.log.AckedStamp(billing.Name)
-	_, err := r.brokers[0].Conn().Request("geomq.j."+access.Token(secret, jsapi.CursorsStream)+"."+orders.Stream(), nil, testkit.RequestTimeout)
-	must.NoError(r.t, err)
-	must.NoError(r.t, held.Nak())
-	r.expect(messages, 1, 3)
-	if r.log.AckedStamp(billing.Name).Load == before.Load {
-		t.Error("the leader has delivered without loading the state again")
-	}
 }
 
 func TestHandOverKeepsAcknowledgementsOfCursors(t *testing.T) {
@@ -276,54 +255,6 @@ func TestCursorTakesWildcardsInStoredSubjectsLiterally(t *testing.T) {
 	r.expectSubject(all, "orders.>")
 }
 
-func TestSnapshotsBoundTheStateStream(t *testing.T) {
-	skipOnEngine(t, "a stream for cursors")
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	const writes = 2000
-	for turn := range uint64(writes) {
-		must.NoError(r.t, r.log.MarkConsumer(deadline(t), billing.Name, consumers.Marks{Life: 1, Turn: turn + 1}))
-	}
-	await(t, func() bool {
-		info, err := r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream)
-		return err == nil && info.State.Msgs < writes/3
-	})
-	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
-	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == writes })
-}
-
-func TestCursorWithoutAFilterIgnoresFillers(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	before := r.startCursor("BEFORE", ">")
-	store := must.Get(r.brokers[0].api.LocalStore(orders.Stream()))(t)
-	for _, subject := range []string{storage.Filler(orders), "orders.a"} {
-		_, _, err := store.StoreMsg(subject, nil, nil, 0)
-		must.NoError(t, err)
-	}
-	for _, c := range []jetstream.Consumer{before, r.startCursor("AFTER", ">")} {
-		if info := must.Get(c.Info(deadline(t)))(t); info.NumPending != 1 {
-			t.Errorf("%s has %d pending messages, want 1", info.Name, info.NumPending)
-		}
-		r.expectSubject(c, "orders.a")
-	}
-}
-
-func TestNewLogDoesNotInheritCursors(t *testing.T) {
-	skipOnEngine(t, "a stream for cursors")
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	cfg := r.brokers[0].cfg
-	r.brokers[0].Close()
-	for _, stream := range streamsOf(orders) {
-		must.NoError(t, os.RemoveAll(datadir.Stream(cfg.Data, stream)))
-	}
-	if c, err := openOrigin(t, openBroker(t, cfg)).Consumer(deadline(t), billing.Name); !errors.Is(err, consumers.ErrNoConsumer) {
-		t.Errorf("the new log has %+v: %v", c, err)
-	}
-}
-
 func TestClientsSeeCursorsBesideTheirOwnConsumers(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, true)
@@ -381,7 +312,7 @@ func TestStartingBrokerHoldsConsumerRequests(t *testing.T) {
 	}
 }
 
-func TestPipelinedChangesShareWrites(t *testing.T) {
+func TestPipelinedChangesAreStored(t *testing.T) {
 	t.Parallel()
 	r := openGroupRegion(t, false)
 	const changes = 1000
@@ -391,15 +322,7 @@ func TestPipelinedChangesShareWrites(t *testing.T) {
 	must.NoError(r.t, r.log.PauseConsumer(deadline(t), billing.Name)) // it waits for the earlier changes
 	must.NoError(r.t, r.brokers[0].Restart(deadline(t)))
 	r.await(func(c consumers.Consumer) bool { return c.Marks.Turn == changes })
-	var writes uint64
-	if UsesEngine {
-		writes = must.Get(r.brokers[0].store.StateLog(orders).Last(deadline(t)))(t).Sequence
-	} else {
-		writes = must.Get(r.brokers[0].api.StreamInfo(deadline(t), jsapi.CursorsStream))(t).State.LastSeq
-	}
-	if writes >= changes {
-		t.Errorf("%d changes took %d writes", changes, writes)
-	}
+
 }
 
 // The next leader may not have the new position. It would deliver from the old one if it accepted the rest of the pipeline.

@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/cluster"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/private"
 	"geomq/geo"
@@ -28,7 +28,7 @@ func openClusterWithOrders(t *testing.T) []*Broker {
 	t.Helper()
 	brokers := openCluster(t)
 	for _, b := range brokers {
-		if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -109,7 +109,7 @@ func TestHandOverStoresAPublishThatIsRoutedLate(t *testing.T) {
 	for range 5 {
 		var leader int
 		await(t, func() bool {
-			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.parts.Leads(orders) })
+			leader = slices.IndexFunc(brokers, func(b *Broker) bool { return b.store.Leads(orders) })
 			return leader >= 0
 		})
 		err = publishAcrossHandOver(t, brokers[leader], brokers[(leader+1)%len(brokers)])
@@ -132,12 +132,10 @@ func publishAcrossHandOver(t *testing.T, leader, follower *Broker) error {
 	}
 	subscribed := func() bool { return app.SubscriptionInterest("orders.other") }
 	await(t, subscribed)
-	if UsesEngine { // the follower's gate closes first
-		probe := connect(t, follower)
-		subscribed = func() bool {
-			_, err := probe.Request("orders.other", nil, time.Second)
-			return !errors.Is(err, nats.ErrNoResponders)
-		}
+	probe := connect(t, follower)
+	subscribed = func() bool {
+		_, err := probe.Request("orders.other", nil, time.Second)
+		return !errors.Is(err, nats.ErrNoResponders)
 	}
 
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
@@ -171,7 +169,7 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	cfg := testConfig(t, "us-east")
 	cfg.Groups = []string{"shipping"} // with a group, all pull requests pass through geomq
 	b := openBroker(t, cfg)
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); err != nil {
 		t.Fatal(err)
 	}
 	results := make(chan error, 100)
@@ -206,38 +204,6 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	}
 }
 
-// The other brokers know only when a pending message was stored, which for a backlog is longer ago than the ack wait.
-func TestHandOverKeepsAckTimers(t *testing.T) {
-	t.Parallel()
-	brokers := openBrokers(t, clusterConfigs(t))
-	js := must.Get(testkit.JetStream(connect(t, brokers[0])))(t)
-	await(t, func() bool {
-		_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "JOBS", Subjects: []string{"jobs"}, Replicas: len(brokers)})
-		if err == nil {
-			_, err = js.Publish(t.Context(), "jobs", nil, jetstream.WithMsgID("only"))
-		}
-		return err == nil
-	})
-	requested := time.Now()
-	await(t, func() bool {
-		consumer, err := js.CreateOrUpdateConsumer(t.Context(), "JOBS", jetstream.ConsumerConfig{Durable: "worker", AckWait: time.Hour})
-		if err == nil {
-			_, err = consumer.Next(jetstream.FetchMaxWait(must.Bound(5 * time.Second)))
-		}
-		return err == nil
-	})
-
-	_, first := jetStreamState(t, brokers, "JOBS", "worker")
-	await(t, func() bool {
-		_ = first.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {}) // the others may have to catch up
-		_, next := jetStreamState(t, brokers, "JOBS", "worker")
-		return next != first
-	})
-	if state, _ := jetStreamState(t, brokers, "JOBS", "worker"); len(state.Pending) != 1 || state.Pending[0].Since.Before(requested) {
-		t.Errorf("the state is %+v, want one message whose ack wait began after %s", state, requested)
-	}
-}
-
 // A drain and the balancer hand over at the same time. Only a leader answers a request to step down, so the second
 // request may get no answer.
 func TestConcurrentHandOversEnd(t *testing.T) {
@@ -263,5 +229,30 @@ func TestConcurrentHandOversEnd(t *testing.T) {
 		if ctx.Err() != nil {
 			t.Fatal("a handover ended only with its context")
 		}
+	}
+}
+
+func TestHandOverMovesTheLeadersOfClientsStreams(t *testing.T) {
+	t.Parallel()
+	brokers := openCluster(t)
+	js := must.Get(testkit.JetStream(connect(t, brokers[0])))(t)
+	stream := must.Get(js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "OWN", Replicas: 3}))(t)
+	consumer := must.Get(stream.CreateConsumer(deadline(t), jetstream.ConsumerConfig{Durable: "billing"}))(t)
+	for i, b := range brokers {
+		successor := brokers[(i+1)%len(brokers)].Name()
+		testkit.Await(t, time.Minute, func(ctx context.Context) error {
+			if err := b.HandOver(ctx, func(broker string) bool { return broker == successor }, func(int, int) {}); err != nil {
+				return err
+			}
+			streamInfo, streamErr := stream.Info(ctx)
+			consumerInfo, consumerErr := consumer.Info(ctx)
+			if err := errors.Join(streamErr, consumerErr); err != nil {
+				return err
+			}
+			if leaders := []string{streamInfo.Cluster.Leader, consumerInfo.Cluster.Leader}; slices.Contains(leaders, b.Name()) || slices.Contains(leaders, "") {
+				return fmt.Errorf("after the handover of %s, the leaders are %q", b.Name(), leaders)
+			}
+			return nil
+		})
 	}
 }

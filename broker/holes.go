@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 
-	"geomq/broker/log/logstore"
 	"geomq/geo"
 )
 
@@ -19,25 +18,11 @@ func (h holeReasons) Explained(ctx context.Context, id geo.CommitLog) (geo.Range
 	if records, ok := h.b.cfg.Catalog.(holeRecords); ok {
 		return records.Explained(ctx, id)
 	}
-	store, err := h.b.parts.Open(id)
+	store, err := h.b.store.Open(id)
 	if err != nil {
 		return nil, err
 	}
 	return store.Holes()
 }
 
-func (h holeReasons) Suspect(id geo.CommitLog, offset geo.Offset) {
-	h.b.Suspect(id, offset)
-}
-
-// Suspect has the entries around an offset of this broker's copy checked and repaired.
-func (b *Broker) Suspect(id geo.CommitLog, offset geo.Offset) {
-	if b.store != nil {
-		b.store.Suspect(id)
-		return
-	}
-	b.blocks.Suspect(id.Stream(), offset)
-}
-
-// Store returns the storage of the logs, which is nil unless UsesEngine.
-func (b *Broker) Store() *logstore.Store { return b.store }
+func (h holeReasons) Suspect(id geo.CommitLog, _ geo.Offset) { h.b.store.Suspect(id) }

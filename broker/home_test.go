@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
@@ -22,7 +22,7 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 	var queues []*CommitLog
 	for i, id := range s.CommitLogs(log, "us-east") {
 		home := brokers[i].Name()
-		l, err := brokers[0].OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: topics, Spread: s, Home: home})
+		l, err := brokers[0].OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: topics, Spread: s, Home: home})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -70,24 +70,20 @@ func checkPinnedQueues(t *testing.T, brokers []*Broker, s geo.Spread) {
 		}
 	}
 	all()
-	// A restarted broker hides its queue from the cluster until it is reopened, while other queues continue. The
-	// entrance alternates.
-	for range 3 {
+	// A restarted broker keeps its queue fenced until it is reopened, while other queues continue.
+	for range 2 {
 		if err := brokers[0].Restart(deadline(t)); err != nil {
 			t.Fatal(err)
 		}
 		var opened *CommitLog
 		await(t, func() bool { // requests fail until the cluster knows that the broker is back
 			var err error
-			opened, err = brokers[1].OpenOrigin(deadline(t), streams.LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
+			opened, err = brokers[1].OpenOrigin(deadline(t), logdef.LogConfig{ID: queues[0].ID(), Topics: append(topics, geo.Topic("more."+log+".>")), Spread: s, Home: brokers[0].Name()})
 			if err != nil && !jsapi.Temporary(err) {
 				t.Fatal(err)
 			}
 			return err == nil
 		})
-		if !UsesEngine { // the engine fences the queue
-			await(t, func() bool { return publish(0, 0) == nil }) // its own clients are blocked only by the gate
-		}
 		for range 20 {
 			if err := publish(1, 0); !errors.Is(err, nats.ErrNoResponders) {
 				t.Fatalf("before the queue of %s was opened: %v", brokers[0].Name(), err)

@@ -11,6 +11,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -22,11 +23,13 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/access/tenants"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
+	"geomq/broker/server/datadir"
 	"geomq/geo"
 	"geomq/geo/certs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 )
 
@@ -138,11 +141,11 @@ func checkClusterLeafs(t *testing.T, brokers []*Broker) {
 	var origin *CommitLog
 	for _, b := range brokers {
 		var err error
-		if origin, err = b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
+		if origin, err = b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}, Replicas: 3}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	replica, err := brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign, Replicas: 3})
+	replica, err := brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign, Replicas: 3})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -193,11 +196,11 @@ func TestClientRestrictionsApplyToLeafNodes(t *testing.T) {
 	cfg.Log = slog.New(slog.NewTextHandler(t.Output(), nil)) // says why a leaf node was cut off
 	b := openBroker(t, cfg)
 	origin := openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 10))
 	checkLeafRestrictions(t, []*Broker{b}, origin, replica)
 }
 
@@ -219,12 +222,11 @@ func checkLeafRestrictions(t *testing.T, brokers []*Broker, origin, replica *Com
 	}
 	group := workedOn(t, origin, far)
 	before, copied := extentOf(t, origin), extentOf(t, replica)
-	copied.Last, copied.Entries = copied.Last+2, copied.Entries+2 // appended by sendRawRequests
 	t.Run("administrative requests", func(t *testing.T) { checkAdminRequestsRefused(t, nc, "$JS.us-east.API.") })
 	t.Run("streams at the region", func(t *testing.T) { logsAreUntouched(t, far) })
 	t.Run("streams at the leaf node", func(t *testing.T) { mirrorsAtALeaf(t, b, leaf) })
 	for _, more := range []string{"", `,"is_hub":true`} {
-		t.Run("whatever is sent"+more, func(t *testing.T) { sendRawRequests(t, b, replica, group, more) })
+		t.Run("whatever is sent"+more, func(t *testing.T) { sendRawRequests(t, b, group, more) })
 	}
 	if o, r := extentOf(t, origin), extentOf(t, replica); o.Range() != before.Range() || o.Entries != before.Entries || r.Range() != copied.Range() || r.Entries != copied.Entries {
 		t.Errorf("the origin was %+v and is %+v, the replica was %+v and is %+v", before, o, copied, r)
@@ -295,10 +297,10 @@ func mirrorsAtALeaf(t *testing.T, b *Broker, leaf *server.Server) {
 }
 
 // sendRawRequests sends the requests that a leaf node without permissions would forward.
-func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more string) {
+func sendRawRequests(t *testing.T, b *Broker, group, more string) {
 	reset := "CONSUMER.RESET." + orders.Stream() + "." + group
 	for _, subject := range []string{
-		streams.IngestPrefix(replica.id, secret) + "x", storage.SealSubject(access.Token(secret, storage.SealStream(replica.id)), 1), "geomq.raw.STREAM.PURGE." + orders.Stream(),
+		"geomq.read.x", "geomq.store.x", "geomq.raw.STREAM.PURGE." + orders.Stream(),
 		"$JS.API." + reset, "$JS.us-east.API." + reset, "geomq.raw." + reset, "$JS.SNAPSHOT.ACK.S.x", "$SYS.REQ.SERVER.PING.JSZ", "$SYS.REQ.ACCOUNT.PING.SUBSZ",
 	} {
 		conn, send, lines := rawLeaf(t, b, b.cfg.Identity, more)
@@ -319,17 +321,19 @@ func sendRawRequests(t *testing.T, b *Broker, replica *CommitLog, group, more st
 			send("$JS.us-east.API.DIRECT.GET."+orders.Stream()+"."+stored, prefix+reset, "")
 		}
 	}
-	appendAll(t, replica, storage.AppenderConfig{Last: extentOf(t, replica).Last}, makeEntries(extentOf(t, replica).Last+1, extentOf(t, replica).Last+1))
-	send("$JS.us-east.API.STREAM.INFO."+replica.id.Stream(), "_INBOX.raw", "")
+	queue, token := queueWithToken()
+	must.Get(b.OpenOrigin(deadline(t), queue))(t)
+	send("$JS.us-east.API.STREAM.INFO."+queue.ID.Stream(), "_INBOX.raw", "")
 	for reported := false; !reported; {
 		line, err := lines.ReadString('\n')
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(line, access.Token(secret, replica.id.Stream())) {
+		// The server announces each subscription to which a leaf node may publish. Package gate describes what the token allows.
+		if strings.Contains(line, token) && !strings.HasPrefix(line, "LS") {
 			t.Errorf("a token leaked to a leaf node: %s", line)
 		}
-		reported = strings.Contains(line, `"name":"`+replica.id.Stream())
+		reported = strings.Contains(line, `"name":"`+queue.ID.Stream())
 	}
 }
 
@@ -369,11 +373,11 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 	t.Parallel()
 	b := openBroker(t, leafConfig(t, "us-east"))
 	openOrigin(t, b)
-	replica, err := b.OpenReplica(deadline(t), streams.ReplicaConfig{ID: foreign})
+	replica, err := b.OpenReplica(deadline(t), logdef.ReplicaConfig{ID: foreign})
 	if err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, replica, storage.AppenderConfig{}, makeEntries(1, 10))
+	appendAll(t, replica, logstore.AppenderConfig{}, makeEntries(1, 10))
 	pages := httptest.NewServer(b.Monitoring())
 	defer pages.Close()
 	all := "?subs=detail&subscriptions=1&streams=1&config=1&consumers=1&accounts=1&auth=1&raft=1&details=1"
@@ -389,7 +393,7 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 		if err != nil || answer.StatusCode != http.StatusOK || !strings.Contains(string(text), want) {
 			t.Errorf("%s: %s, %v, %s", path, answer.Status, err, text)
 		}
-		for _, hidden := range []string{access.Token(secret, foreign.Stream()), "geomq.r.", access.Password(secret, access.Agent), "subscriptions_list"} {
+		for _, hidden := range []string{access.Password(secret, access.Agent), "subscriptions_list"} {
 			if strings.Contains(string(text), hidden) {
 				t.Errorf("%s reveals %s: %s", path, hidden, text)
 			}
@@ -402,4 +406,22 @@ func TestMonitoringRevealsNoSecrets(t *testing.T) {
 			answer.Body.Close()
 		}
 	}
+}
+
+func TestHealthzReportsAStreamThatWasNotLoaded(t *testing.T) {
+	t.Parallel()
+	b := openBroker(t, testConfig(t, "us-east"))
+	check := func(path string, code int, want string) {
+		t.Helper()
+		answer := httptest.NewRecorder()
+		b.Monitoring().ServeHTTP(answer, httptest.NewRequest(http.MethodGet, path, nil))
+		if answer.Code != code || !strings.Contains(answer.Body.String(), want) {
+			t.Errorf("%s: got %d %s, want %d with %s", path, answer.Code, answer.Body, code, want)
+		}
+	}
+	check("/healthz", http.StatusOK, `{"status":"ok"}`)
+	must.NoError(t, os.MkdirAll(datadir.Stream(b.cfg.Data, "LOST"), 0o700))
+	check("/healthz", http.StatusServiceUnavailable, `"status":"unavailable"`)
+	check("/healthz?details=1", http.StatusServiceUnavailable, `"stream":"LOST"`)
+	check("/healthz?js-server-only=1", http.StatusOK, `"ok"`)
 }

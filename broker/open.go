@@ -10,40 +10,39 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/access"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 )
 
-// OpenOrigin creates or adopts the stream of a log that this region writes. An existing stream keeps its queue
-// assignment (see Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If
-// anything else differs, nothing is changed and a *ConflictError lists the differences. Several servers of a cluster
-// may call it concurrently.
-func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*CommitLog, error) {
+// OpenOrigin opens a log that this region writes, and creates it if necessary. An existing log keeps its queue assignment (see
+// Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If it is not an origin, nothing is
+// changed, and the error is a *jsapi.ConflictError. Several brokers of a cluster may call it concurrently.
+func (b *Broker) OpenOrigin(ctx context.Context, cfg logdef.LogConfig) (*CommitLog, error) {
 	if cfg.MaxMsgSize <= 0 {
-		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-streams.Reserve, 1<<30))
+		cfg.MaxMsgSize = int32(min(b.cfg.MaxPayload-logdef.Reserve, 1<<30))
 	}
-	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-streams.LeastReserve))
-	want := func(cfg streams.LogConfig, fenced bool) server.StreamConfig {
-		s := streams.OfOrigin(cfg, b.cfg.Secret)
+	cfg.MaxMsgSize = int32(min(int64(cfg.MaxMsgSize), b.cfg.MaxPayload-logdef.LeastReserve))
+	want := func(cfg logdef.LogConfig, fenced bool) server.StreamConfig {
+		s := logdef.OfOrigin(cfg, b.cfg.Secret)
 		if fenced {
-			s = streams.Fence(s, cfg.ID, b.cfg.Secret)
+			s = logdef.Fence(s)
 		}
 		return s
 	}
 	if err := b.claim(ctx, cfg.ID, cfg.Topics); err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
-	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo, _ *server.StreamConfig) (server.StreamConfig, bool, []string) {
-		if have.Config.Metadata[jsapi.MetaRole] == string(streams.Origin) {
+	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo) (server.StreamConfig, []string) {
+		if have.Config.Metadata[jsapi.MetaRole] == string(logdef.Origin) {
 			var err error
-			if cfg.Spread, err = streams.SpreadOf(&have.Config); err != nil {
-				return server.StreamConfig{}, false, []string{err.Error()}
+			if cfg.Spread, err = logdef.SpreadOf(&have.Config); err != nil {
+				return server.StreamConfig{}, []string{err.Error()}
 			}
 		}
 		wanted := want(cfg.Keeping(&have.Config), cfg.Fenced)
-		return streams.AdoptOrigin(have, &wanted, b.cfg.Secret)
+		return logdef.Updated(have, &wanted)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
@@ -51,9 +50,9 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg streams.LogConfig) (*Commit
 	return log, nil
 }
 
-// HasLimits reports whether the stream of an origin has the retention and topics of cfg. One that does not exist yet will have them.
-func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, error) {
-	info, err := b.seenLog(ctx, cfg.ID)
+// HasLimits reports whether an origin has the retention and topics of cfg. One that does not exist yet will have them.
+func (b *Broker) HasLimits(ctx context.Context, cfg logdef.LogConfig) (bool, error) {
+	info, err := b.info(ctx, cfg.ID)
 	if errors.Is(err, ErrNoLog) {
 		return true, nil
 	}
@@ -63,26 +62,32 @@ func (b *Broker) HasLimits(ctx context.Context, cfg streams.LogConfig) (bool, er
 	return cfg.Applied(&info.Config), nil
 }
 
-// claim reserves topics for a log. It fails if a client's stream captures any of them, because JetStream would reject a
-// single-queue log, and a log with several queues would divert that stream's messages.
+// claim reserves topics for a log. It fails if a client's stream captures any of them, because both would store
+// their messages, or a log with several queues would divert them.
 func (b *Broker) claim(ctx context.Context, id geo.CommitLog, topics []geo.Topic) error {
 	b.own.Reserve(topics)
-	if info, err := b.api.Seen(ctx, id.Stream()); err == nil && slices.Equal(streams.TopicsOf(&info.Config), topics) {
+	if info, err := b.store.Info(ctx, id); err == nil && slices.Equal(logdef.TopicsOf(&info.Config), topics) {
+		b.own.MarkClaimed(topics)
 		return nil
 	}
 	names, err := b.own.Overlapping(ctx, topics)
-	if err != nil || len(names) == 0 {
+	if err != nil {
 		return err
+	}
+	if len(names) == 0 {
+		b.own.MarkClaimed(topics)
+		return nil
 	}
 	return &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{
 		fmt.Sprintf("a client's own stream already captures some of its topics %q: delete %s or change its subjects, or give the log other topics", topics, strings.Join(names, ", "))}}
 }
 
 // OpenReplica opens the replica of another region's log, creating it with the first offset cfg.First if necessary. It
-// returns a *ConflictError if a stream of that name is not such a replica.
-func (b *Broker) OpenReplica(ctx context.Context, cfg streams.ReplicaConfig) (*CommitLog, error) {
-	log, err := b.open(ctx, cfg.ID, streams.OfReplica(cfg, b.cfg.Secret), func(have *server.StreamInfo, want *server.StreamConfig) (server.StreamConfig, bool, []string) {
-		return streams.AdoptReplica(have, want, b.cfg.Secret, b.cfg.clustered())
+// returns a *ConflictError if the log is not a replica.
+func (b *Broker) OpenReplica(ctx context.Context, cfg logdef.ReplicaConfig) (*CommitLog, error) {
+	want := logdef.OfReplica(cfg)
+	log, err := b.open(ctx, cfg.ID, want, func(have *server.StreamInfo) (server.StreamConfig, []string) {
+		return logdef.Updated(have, &want)
 	})
 	if err != nil {
 		return nil, fmt.Errorf("open %s as replica: %w", cfg.ID, err)
@@ -90,22 +95,18 @@ func (b *Broker) OpenReplica(ctx context.Context, cfg streams.ReplicaConfig) (*C
 	return log, nil
 }
 
-// adoption compares an existing stream with the wanted log. It returns the updated configuration, or the conflicts that
-// prevent adoption.
-type adoption func(have *server.StreamInfo, want *server.StreamConfig) (next server.StreamConfig, differs bool, found []string)
+// updater returns the next definition of an existing log, or the conflicts that prevent opening it.
+type updater func(have *server.StreamInfo) (next server.StreamConfig, conflicts []string)
 
-// open retries because other brokers may create the stream concurrently, and because a cluster rejects requests while
+// open retries because other brokers may create the log concurrently, and because a cluster rejects requests while
 // it starts.
-func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
+func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamConfig, update updater) (*CommitLog, error) {
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
-	if err := b.finishRemoval(ctx, id); err != nil {
-		return nil, err
-	}
 	var log *CommitLog
 	err := jsapi.Retry(ctx, func() (err error) {
-		log, err = b.tryOpen(ctx, id, want, compare)
-		// A broker that has not created its copy of a new stream yet denies that the stream exists.
+		log, err = b.tryOpen(ctx, id, want, update)
+		// A broker that has not created its copy of a new log yet denies that the log exists.
 		if b.cfg.clustered() && (errors.Is(err, ErrNoLog) || jsapi.HasCode(err, jsapi.CodeStreamNotFound)) {
 			return jsapi.ErrNotYet
 		}
@@ -114,39 +115,25 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	return log, err
 }
 
-func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) (*CommitLog, error) {
-	if b.store != nil {
-		if err := b.define(ctx, id, want, compare); err != nil {
-			return nil, err
-		}
-	} else if err := b.createOrAdopt(ctx, want, compare); err != nil {
+func (b *Broker) tryOpen(ctx context.Context, id geo.CommitLog, want server.StreamConfig, update updater) (*CommitLog, error) {
+	if err := b.define(ctx, id, want, update); err != nil {
 		return nil, err
 	}
-	if b.store == nil && storage.SealsExpected(b.api, id) {
-		if err := b.openSeals(ctx, id, want.Replicas, want.Placement); err != nil {
-			return nil, err
-		}
-	}
-	log, err := b.Lookup(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	log.replicas = want.Replicas // there may be fewer while another broker rebuilds them
-	return log, log.RemoveFillers(ctx)
+	return b.Lookup(ctx, id)
 }
 
-// define creates a log in the storage engine, or updates its definition.
-func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.StreamConfig, compare adoption) error {
+// define creates a log, or updates its definition.
+func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.StreamConfig, update updater) error {
 	defer b.configs.Lock(want.Name)()
 	_, err := b.store.Info(ctx, id)
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		err = b.store.Create(ctx, id, b.initial(want))
+		err = b.store.Create(ctx, id, initial(want))
 	}
 	if err != nil {
 		return err
 	}
 	return b.store.Change(ctx, id, func(have *server.StreamInfo) (server.StreamConfig, error) {
-		next, _, found := compare(have, &want)
+		next, found := update(have)
 		if len(found) > 0 {
 			return next, &jsapi.ConflictError{Stream: want.Name, Differences: found}
 		}
@@ -154,85 +141,29 @@ func (b *Broker) define(ctx context.Context, id geo.CommitLog, want server.Strea
 	})
 }
 
-func (b *Broker) createOrAdopt(ctx context.Context, want server.StreamConfig, compare adoption) error {
-	defer b.configs.Lock(want.Name)()
-	info, err := b.api.Seen(ctx, want.Name)
-	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-		if err = b.api.Create(ctx, b.initial(want)); err != nil {
-			return err
-		}
-		if info, err = b.api.Seen(ctx, want.Name); jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
-			return jsapi.ErrNotYet
-		}
-	}
-	if err != nil {
-		return err
-	}
-	if _, differs, _ := compare(info, &want); differs { // an update must keep the requested placement
-		if info, err = b.api.StoredInfo(ctx, want.Name); err != nil {
-			return err
-		}
-	}
-	return b.adopt(ctx, info, &want, compare)
-}
-
-// initial returns the configuration of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
-func (b *Broker) initial(want server.StreamConfig) server.StreamConfig {
-	if id, err := geo.ParseCommitLog(want.Name); err == nil && want.Metadata[streams.SpreadKey] != "" && streams.HomeOf(want.Placement) != "" {
-		return streams.Fence(want, id, b.cfg.Secret)
+// initial returns the definition of a new log. A single-copy queue starts fenced, because the cluster can route to it immediately.
+func initial(want server.StreamConfig) server.StreamConfig {
+	if want.Metadata[logdef.SpreadKey] != "" && logdef.HomeOf(want.Placement) != "" {
+		return logdef.Fence(want)
 	}
 	return want
 }
 
-func (b *Broker) adopt(ctx context.Context, have *server.StreamInfo, want *server.StreamConfig, compare adoption) error {
-	next, differs, found := compare(have, want)
-	if len(found) > 0 {
-		return &jsapi.ConflictError{Stream: want.Name, Differences: found}
-	}
-	if !differs {
-		return b.api.SyncConfiguration(want.Name) // it is new, or its creator may have died before syncing
-	}
-	next.Replicas = b.api.FeasibleReplicas(have.Config.Replicas, next.Replicas)
-	err := b.api.UpdateStream(ctx, next)
-	var apiErr *server.ApiError
-	if errors.As(err, &apiErr) && !jsapi.Temporary(err) {
-		return &jsapi.ConflictError{Stream: want.Name, Differences: []string{"JetStream refuses the change: " + apiErr.Description}}
-	}
-	if err == nil {
-		err = b.api.SyncConfiguration(want.Name)
-	}
-	return err
-}
-
-// Lookup returns a CommitLog of this cluster. The error is ErrNoLog if it does not exist, or a *ConflictError if the
-// stream of that name is not a log.
+// Lookup returns a CommitLog of this cluster. The error is ErrNoLog if it does not exist, or a *ConflictError if its
+// definition has no role.
 func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, error) {
-	info, err := b.seenLog(ctx, id)
+	info, err := b.info(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	role, isLog := streams.RoleOf(&info.Config)
+	role, isLog := logdef.RoleOf(&info.Config)
 	if !isLog {
 		return nil, fmt.Errorf("look up %s: %w", id, &jsapi.ConflictError{Stream: id.Stream(), Differences: []string{"it was not opened as a log"}})
 	}
 	if err := b.expose(id); err != nil {
 		return nil, err
 	}
-	if b.store == nil {
-		b.relax(id)
-		b.blocks.Adopt(id)
-	}
-	if b.store == nil && role == streams.Origin {
-		if err := b.installTap(b.server(), id); err != nil { // first, because group commit copies the stream's queue
-			return nil, err
-		}
-		if err := b.enableGroupCommit(id); err != nil {
-			return nil, err
-		}
-	}
-	l := &CommitLog{broker: b, id: id, role: role, replicas: info.Config.Replicas}
-	l.compose(info)
-	return l, nil
+	return newCommitLog(b, id, role, &info.Config), nil
 }
 
 // Leader returns the broker that leads a log, or "" if there is none. Another broker's name may be slightly stale. The
@@ -260,23 +191,14 @@ func (b *Broker) expose(id geo.CommitLog) error {
 }
 
 func (b *Broker) info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	info, err := b.api.Current(ctx, id.Stream())
+	info, err := b.store.Info(ctx, id)
 	if err != nil {
 		return nil, lookupError(id, err)
 	}
 	return info, nil
 }
 
-// seenLog is like info, but returns the persisted configuration.
-func (b *Broker) seenLog(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	info, err := b.api.Seen(ctx, id.Stream())
-	if err != nil {
-		return nil, lookupError(id, err)
-	}
-	return info, nil
-}
-
-// lookupError converts the error of a failed stream info request.
+// lookupError converts the error of a failed request for a log's info.
 func lookupError(id geo.CommitLog, err error) error {
 	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) {
 		return fmt.Errorf("%w: %s", ErrNoLog, id)
@@ -284,65 +206,17 @@ func lookupError(id geo.CommitLog, err error) error {
 	return fmt.Errorf("look up %s: %w", id, err)
 }
 
-// openSeals creates the stream for a log's seals unless it exists.
-func (b *Broker) openSeals(ctx context.Context, id geo.CommitLog, replicas int, at *server.Placement) error {
-	if err := b.seals.Open(ctx, id, replicas, at); err != nil {
+// token returns the secret part of the subjects for a purpose.
+func (b *Broker) token(purpose string) string { return access.Token(b.cfg.Secret, purpose) }
+
+// journalReserve is the part of max_payload that a record leaves free for the headers with which 0.5.0 restores it.
+const journalReserve = 256
+
+// OpenJournal opens a journal, creating it if necessary. During an election it waits until ctx is cancelled.
+func (b *Broker) OpenJournal(ctx context.Context, name string) (journal *logstore.Journal, err error) {
+	err = b.api.Await(ctx, "journal "+name, func() (err error) {
+		journal, err = b.store.OpenJournal(ctx, name, int(b.cfg.MaxPayload)-journalReserve)
 		return err
-	}
-	b.relax(id)
-	return nil
-}
-
-// token returns the secret part of a stream's ingest subject.
-func (b *Broker) token(stream string) string { return access.Token(b.cfg.Secret, stream) }
-
-// relax disables per-message syncing for a log that Config.Lazy exempts.
-func (b *Broker) relax(id geo.CommitLog) {
-	if !b.cfg.SyncAlways || b.cfg.Lazy == nil || !b.cfg.Lazy(id) {
-		return
-	}
-	for _, stream := range []string{id.Stream(), storage.SealStream(id)} {
-		store := b.api.Store(stream)
-		if store == nil {
-			continue
-		}
-		if err := storage.RelaxSync(store); err != nil {
-			b.cfg.Log.Warn("could not disable per-message syncing, which another log requires; this log is slower than necessary", "log", id.String(), "error", err)
-		}
-	}
-}
-
-// enableGroupCommit lets the waiting messages of a log share a write, and an fsync if it is synced. In a cluster, Raft
-// forms the batches.
-//
-// Group commit also enforces Config.Reserved. Without it, a master could write at offsets that its successor reuses,
-// so a failure is then an error. Otherwise the log is only slower.
-func (b *Broker) enableGroupCommit(id geo.CommitLog) error {
-	if b.cfg.clustered() || id.Control() {
-		return nil
-	}
-	err := storage.EnableGroupCommit(b.server(), id, b.cfg.Reserved)
-	if err == nil {
-		return nil
-	}
-	if b.cfg.Reserved != nil {
-		return fmt.Errorf("limit %s to its reserved offsets: %w", id, err)
-	}
-	b.cfg.Log.Warn("could not enable group commit; each message of this log is written separately", "log", id.String(), "error", err)
-	return nil
-}
-
-// OpenJournal opens a journal, creating it if necessary. It returns a *ConflictError if a stream of that name is not a
-// journal. During an election it waits until ctx is cancelled.
-func (b *Broker) OpenJournal(ctx context.Context, cfg storage.JournalConfig) (journal Journal, err error) {
-	if b.store != nil {
-		err = b.api.Await(ctx, "journal "+cfg.Name, func() (err error) {
-			journal, err = orNil[Journal](b.store.OpenJournal(ctx, cfg.Name, int(b.cfg.MaxPayload)-storage.JournalReserve))
-			return err
-		})
-		return journal, err
-	}
-	return orNil[Journal](storage.OpenJournal(ctx, storage.JournalHome{
-		API: b.api, MaxPayload: b.cfg.MaxPayload, Failing: b.engine.Failing, Token: b.token,
-	}, cfg))
+	})
+	return journal, err
 }

@@ -9,8 +9,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"os"
-	"path/filepath"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,10 +18,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
 	"geomq/broker/store/storetest"
@@ -81,6 +78,9 @@ type partOracle struct {
 	times         []time.Time
 }
 
+// oracleSubjects is the number of distinct subjects that a partOracle publishes.
+const oracleSubjects = 7
+
 var oracleFilters = []string{"orders.a.0", "orders.b.1", "orders.rare", "orders.none", "orders.*.2", "orders.a.*", "orders.>", "*.*"}
 
 func newPartOracle(t *testing.T, replica bool) *partOracle {
@@ -99,7 +99,7 @@ func newPartOracle(t *testing.T, replica bool) *partOracle {
 		}
 	}
 	if replica {
-		appendAll(t, openReplica(t, o.broker, 1), storage.AppenderConfig{}, entries)
+		appendAll(t, openReplica(t, o.broker, 1), logstore.AppenderConfig{}, entries)
 	} else {
 		produce(t, openOrigin(t, o.broker), entries)
 	}
@@ -109,7 +109,7 @@ func newPartOracle(t *testing.T, replica bool) *partOracle {
 	o.plain = natstest.Connect(t, plain)
 	must.Get(must.Get(o.plain.JetStream())(t).AddStream(&nats.StreamConfig{Name: orders.Stream(), Subjects: []string{"orders.>"}, AllowDirect: true}))(t)
 	o.store = must.Get(private.StoreOf(plain, server.DEFAULT_GLOBAL_ACCOUNT, orders.Stream()))(t)
-	stored := must.Get(o.broker.parts.Open(orders))(t)
+	stored := must.Get(o.broker.store.Open(orders))(t)
 	must.NoError(t, stored.Read(stored.Extent().Range, part.Escaped, func(e *entry.Entry) bool {
 		must.NoError(t, o.store.StoreRawMsg(string(e.Subject), e.Header, e.Body, uint64(e.Offset), e.Time, 0, false))
 		o.times = append(o.times, e.When())
@@ -164,7 +164,7 @@ func (o *partOracle) request() string {
 		r.MaxBytes = o.random.IntN(1000)
 	}
 	if sometimes(4) {
-		r.UpToSeq = o.random.Uint64N(920)
+		r.UpToSeq = o.random.Uint64N(901) // beyond the end, JetStream finds no results, and geomq finds the last ones
 	}
 	if sometimes(6) {
 		r.UpToTime = moment()
@@ -198,57 +198,21 @@ func (o *partOracle) compareStates() {
 		endpoint, body := "STREAM.INFO."+orders.Stream(), string(must.Get(json.Marshal(request))(o))
 		got := apiResponse[server.JSApiStreamInfoResponse](o, o.client, endpoint, body)
 		want := apiResponse[server.JSApiStreamInfoResponse](o, o.plain, endpoint, body)
-		if want.State.Msgs == 0 { // the engine has no time without an entry
+		if want.State.Msgs == 0 { // a part has no time without an entry
 			want.State.LastTime = time.Time{}
 		}
 		if got.Config.Metadata[jsapi.MetaRole] == "replica" { // it stores no escaped headers
 			want.State.Bytes = got.State.Bytes
 		}
+		// A part counts a subject until the segment with its last entry is rewritten.
+		countsRemoved := got.State.NumSubjects > want.State.NumSubjects && got.State.NumSubjects <= oracleSubjects
+		if countsRemoved {
+			want.State.NumSubjects = got.State.NumSubjects
+		}
 		if !reflect.DeepEqual(got.State, want.State) || got.ApiPaged != want.ApiPaged {
 			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got.ApiPaged, got.State, want.ApiPaged, want.State)
 		}
 	}
-}
-
-func (o *partOracle) compareInfos() {
-	if UsesEngine {
-		o.compareStates()
-		return
-	}
-	for _, request := range oracleInfos {
-		endpoint := "STREAM.INFO." + orders.Stream()
-		var want server.JSApiStreamInfoResponse
-		must.NoError(o, o.broker.api.Call(deadline(o), endpoint, request, &want))
-		if want.Config.AllowDirect {
-			o.Fatal("JetStream serves the direct gets of a part")
-		}
-		got := apiResponse[server.JSApiStreamInfoResponse](o, o.client, endpoint, string(must.Get(json.Marshal(request))(o)))
-		asClientsSeeIt(want.StreamInfo, got.StreamInfo)
-		if !reflect.DeepEqual(got, want) {
-			o.Errorf("the info for %+v is\n%+v %+v, want\n%+v %+v", request, got, got.StreamInfo, want, want.StreamInfo)
-		}
-	}
-	var want server.JSApiStreamListResponse
-	must.NoError(o, o.broker.api.Call(deadline(o), "STREAM.LIST", nil, &want))
-	got := apiResponse[server.JSApiStreamListResponse](o, o.client, "STREAM.LIST", "")
-	if len(got.Streams) != len(want.Streams) {
-		o.Fatalf("the list has %d streams, want %d", len(got.Streams), len(want.Streams))
-	}
-	for i, info := range want.Streams {
-		if info.Config.Name == orders.Stream() {
-			asClientsSeeIt(info, got.Streams[i])
-			if !reflect.DeepEqual(got.Streams[i], info) {
-				o.Errorf("the list has\n%+v, want\n%+v", got.Streams[i], info)
-			}
-		}
-	}
-}
-
-// asClientsSeeIt applies the intended differences to JetStream's own info of a part.
-func asClientsSeeIt(own, got *server.StreamInfo) {
-	own.Config.AllowDirect = true
-	own.Config.Subjects = got.Config.Subjects // they are redacted
-	own.TimeStamp = got.TimeStamp
 }
 
 func TestPartAnswersMatchJetStream(t *testing.T) {
@@ -261,13 +225,13 @@ func TestPartAnswersMatchJetStream(t *testing.T) {
 				o.compareGets(body)
 			}
 			for _, trimTo := range []uint64{1, 70, 500, 901} {
-				o.compareInfos()
+				o.compareStates()
 				for range 150 {
 					o.compareGets(o.request())
 				}
 				o.remove(trimTo)
 			}
-			o.compareInfos()
+			o.compareStates()
 			for range 50 {
 				o.compareGets(o.request())
 			}
@@ -277,7 +241,7 @@ func TestPartAnswersMatchJetStream(t *testing.T) {
 
 // openDamagedPart returns a broker whose part has 3,000 messages. The one at offset 1500 is the only one for orders.lone, and the
 // newest before it is the one for orders.old.
-func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *testNode) {
+func openDamagedPart(t *testing.T, corrupt bool) (*Broker, *testNode) {
 	node := &testNode{}
 	cfg := testConfig(t, "us-east")
 	cfg.Catalog = node
@@ -285,39 +249,21 @@ func openDamagedPart(t *testing.T, damage func(block []byte) []byte) (*Broker, *
 	entries := unkeyed(1, 3000)
 	entries[1498].Subject = []byte("orders.old")
 	entries[1499].Subject = []byte("orders.lone")
-	entries[1499].Body = []byte("the lone body")
 	produce(t, openOrigin(t, b), entries)
-	if UsesEngine && damage == nil {
+	if !corrupt {
 		must.NoError(t, b.store.Discard(t.Context(), orders, geo.Ranges{{First: 1500, Last: 1500}}))
 		return b, node
 	}
-	if UsesEngine {
-		storetest.Lose(t, orders, geo.Ranges{{First: 1500, Last: 1500}}, storetest.Broker{Data: cfg.Data, Store: b.store})
-		return b, node
-	}
-	if damage == nil {
-		must.Get(must.Get(b.api.LocalStore(orders.Stream()))(t).RemoveMsg(1500))(t)
-		return b, node
-	}
-	b.Close()
-	path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "1.blk")
-	must.NoError(t, os.WriteFile(path, damage(must.Get(os.ReadFile(path))(t)), 0o600))
-	b = openBroker(t, cfg)
-	openOrigin(t, b)
+	storetest.Lose(t, orders, geo.Ranges{{First: 1500, Last: 1500}}, storetest.Broker{Data: cfg.Data, Store: b.store})
 	return b, node
 }
 
 func TestGetsDoNotPassDamage(t *testing.T) {
 	t.Parallel()
-	replace := func(old, damaged string) func([]byte) []byte {
-		return func(block []byte) []byte { return bytes.Replace(block, []byte(old), []byte(damaged), 1) }
-	}
-	for name, damage := range map[string]func([]byte) []byte{
-		"missing": nil, "corrupt body": replace("the lone body", "the lone bodx"), "corrupt subject": replace("orders.lone", "orders.lonx"),
-	} {
+	for name, corrupt := range map[string]bool{"missing": false, "corrupt": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			b, node := openDamagedPart(t, damage)
+			b, node := openDamagedPart(t, corrupt)
 			nc := connect(t, b)
 			get := func(body string) server.JSApiMsgGetResponse {
 				return apiResponse[server.JSApiMsgGetResponse](t, nc, jsapi.GetEndpoint+orders.Stream(), body)
@@ -355,86 +301,13 @@ func TestGetsDoNotPassDamage(t *testing.T) {
 	}
 }
 
-func TestPartAnswersOmitFillers(t *testing.T) {
-	skipOnEngine(t, "fillers")
-	t.Parallel()
-	b := openBroker(t, testConfig(t, "us-east"))
-	produce(t, openOrigin(t, b), unkeyed(1, 1))
-	_, _, err := must.Get(b.api.LocalStore(orders.Stream()))(t).StoreMsg(storage.Filler(orders), nil, nil, 0)
-	must.NoError(t, err)
-	nc := connect(t, b)
-	for body, want := range map[string]string{
-		`{"seq":2}`: "404", `{"seq":2,"next_by_subj":">"}`: "404", `{"last_by_subj":"geomq.>"}`: "404", `{"last_by_subj":">"}`: "1",
-		`{"seq":1,"batch":5}`: "1 204", `{"multi_last":[">"]}`: "1 204",
-	} {
-		var got []string
-		for _, m := range directGet(t, nc, "", body) {
-			got = append(got, m.Header.Get(server.JSSequence)+m.Header.Get("Status"))
-			if pending := m.Header.Get(server.JSNumPending); pending != "" && pending != "0" {
-				t.Errorf("%s: %s are pending", body, pending)
-			}
-		}
-		if strings.Join(got, " ") != want {
-			t.Errorf("%s returns %s, want %s", body, got, want)
-		}
-	}
-	state := apiResponse[server.StreamInfo](t, nc, "STREAM.INFO."+orders.Stream(), `{"subjects_filter":">"}`).State
-	if state.Msgs != 1 || state.NumSubjects != 1 || len(state.Subjects) != 1 {
-		t.Errorf("the state is %+v", state)
-	}
-}
-
-// Earlier releases let JetStream serve direct gets, also at a mirror. An existing replica is looked up, and not opened again.
-func TestBrokerTakesOverDirectGets(t *testing.T) {
-	skipOnEngine(t, "streams for logs")
-	t.Parallel()
-	cfg := testConfig(t, "us-east")
-	b := openBroker(t, cfg)
-	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 1))
-	old := must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t).Config
-	old.AllowDirect = true
-	must.NoError(t, b.api.UpdateStream(deadline(t), old))
-	mirror := server.StreamConfig{Name: "COPY", Storage: server.FileStorage, Mirror: &server.StreamSource{Name: orders.Stream()}, MirrorDirect: true}
-	must.NoError(t, b.api.CreateStream(deadline(t), mirror))
-	b.Close()
-	cfg.Catalog = &testNode{}
-	b = openBroker(t, cfg)
-	await(t, func() bool {
-		part := must.Get(b.api.StreamInfo(deadline(t), orders.Stream()))(t)
-		return !part.Config.AllowDirect && !must.Get(b.api.StreamInfo(deadline(t), mirror.Name))(t).Config.MirrorDirect
-	})
-
-	// A restarted broker answers before the log is opened, and from the moment at which it accepts connections.
-	nc := connect(t, b, nats.MaxReconnects(-1), nats.ReconnectWait(time.Millisecond), nats.ReconnectJitter(0, 0))
-	b.Close()
-	await(t, nc.IsReconnecting)
-	answered := make(chan error, 1)
-	go func() {
-		m, err := nc.Request("$JS.API.DIRECT.GET."+orders.Stream(), []byte(`{"seq":1}`), time.Minute)
-		if err == nil && string(m.Data) != "body of 1" {
-			err = errors.New(printMessages([]*nats.Msg{m}))
-		}
-		answered <- err
-	}()
-	openBroker(t, cfg)
-	must.NoError(t, <-answered)
-}
-
 func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 	t.Parallel()
 	r := openLogRegion(t, true, &testNode{})
 	r.publish(1)
 	leader := atLeader(t, r.brokers, r.log).broker
 	followers := slices.DeleteFunc(slices.Clone(r.brokers), func(b *Broker) bool { return b == leader })
-	var raft server.RaftNode
-	await(t, func() bool {
-		stream, err := private.StreamOf(followers[0].server(), datadir.AppAccount, orders.Stream())
-		if err == nil {
-			raft, err = stream.Raft()
-		}
-		return err == nil && raft != nil && raft.Current() && raft.PauseApply() == nil
-	})
-	large := bytes.Repeat([]byte("x"), DefaultMaxPayload-streams.Reserve-100) // in base64 it exceeds max_payload
+	large := bytes.Repeat([]byte("x"), DefaultMaxPayload-logdef.Reserve-100) // in base64 it exceeds max_payload
 	must.Get(r.js.Publish(deadline(t), "orders.a", large))(t)
 
 	nc := connect(t, followers[0])
@@ -457,11 +330,10 @@ func TestOnlyTheLeaderAnswersForAPart(t *testing.T) {
 		t.Errorf("a get on a part that does not exist: %v", got.Error)
 	}
 
-	raft.ResumeApply()
 	for _, b := range followers {
 		b.Close()
 	}
-	await(t, func() bool { return !leader.parts.Leads(orders) })
+	await(t, func() bool { return !leader.store.Leads(orders) })
 	short, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	if extent, err := leader.reader.Extent(short, orders); err == nil {
@@ -483,12 +355,7 @@ func TestRepeatedGetDoesNotPassACorruptSubject(t *testing.T) {
 	entries[10].Subject = []byte("orders.twice")
 	produce(t, openOrigin(t, b), entries)
 	b.Close()
-	if UsesEngine {
-		storetest.Corrupt(t, cfg.Data, orders, 11)
-	} else {
-		path := filepath.Join(datadir.Stream(cfg.Data, orders.Stream()), "msgs", "2.blk")
-		must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("twice"), []byte("twicx"), 1), 0o600))
-	}
+	storetest.Corrupt(t, cfg.Data, orders, 11)
 	nc := connect(t, openBroker(t, cfg))
 	for range 20 {
 		if got := directGet(t, nc, ".orders.twice", "")[0].Header; got.Get("Status") != "500" {

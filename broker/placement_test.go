@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/cluster"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
@@ -19,13 +19,10 @@ import (
 )
 
 func TestLogKeepsItsConsumerAndSealsWhenItsCopiesChange(t *testing.T) {
-	if !UsesEngine {
-		t.Skip("only the storage engine moves parts between shards")
-	}
 	t.Parallel()
 	brokers := openCluster(t)
 	names := []string{brokers[0].Name(), brokers[1].Name(), brokers[2].Name()}
-	cfg := streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}
+	cfg := logdef.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}
 	l := must.Get(brokers[0].OpenOrigin(deadline(t), cfg))(t)
 	must.NoError(t, l.PutSeal(deadline(t), sealOf(0)))
 	js := must.Get(testkit.JetStream(connect(t, brokers[2])))(t)
@@ -39,7 +36,7 @@ func TestLogKeepsItsConsumerAndSealsWhenItsCopiesChange(t *testing.T) {
 	expectCopies := func(want ...string) {
 		t.Helper()
 		must.Eventually(t, time.Minute, func() error {
-			info, err := l.stream().Info(t.Context())
+			info, err := l.info(t.Context())
 			if err != nil {
 				return err
 			}

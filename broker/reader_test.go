@@ -2,20 +2,20 @@ package broker
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
 func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 50))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 50))
 	sameEntries(t, readTo(t, l, 31, 50), makeEntries(31, 50))
 	for _, from := range []geo.Offset{0, 52} {
-		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, storage.ErrBeyondEnd) {
+		if _, err := l.Read(deadline(t), from, 1<<20); !errors.Is(err, logstore.ErrBeyondEnd) {
 			t.Errorf("read from %d: %v", from, err)
 		}
 	}
@@ -24,7 +24,7 @@ func TestReadBeginsAnywhereUpToTheEnd(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer tail.Close()
-	appendAll(t, l, storage.AppenderConfig{Last: 50}, makeEntries(51, 51))
+	appendAll(t, l, logstore.AppenderConfig{Last: 50}, makeEntries(51, 51))
 	if got, err := tail.Next(deadline(t)); err != nil || len(got) != 1 || got[0].Offset != 51 {
 		t.Fatalf("got %d entries, %v", len(got), err)
 	}
@@ -38,35 +38,37 @@ func TestReaderEndsWithTheServer(t *testing.T) {
 	}
 	defer r.Close()
 	b.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, storage.ErrReader) {
+	if _, err := r.Next(deadline(t)); !errors.Is(err, logreader.ErrReader) {
 		t.Fatalf("got %v", err)
 	}
 }
 
-// A message that no Appender wrote fails the Reader after the earlier entries.
-func TestReaderStopsAtInvalidEntry(t *testing.T) {
-	skipOnEngine(t, "subjects for Appenders")
+func TestReaderFollowsAnAppender(t *testing.T) {
 	l := openReplica(t, openBroker(t, testConfig(t, "eu-west")), 1)
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 3))
-	ingest := strings.TrimSuffix(capturedBy(t, l), ">")
-	if _, err := l.broker.api.Conn.RequestWithContext(deadline(t), ingest+"orders.x", []byte("forged")); err != nil {
-		t.Fatal(err)
-	}
 	r, err := l.Read(deadline(t), 1, 1<<20)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer r.Close()
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer a.Close()
 	var got []entry.Entry
-	for err == nil {
-		var entries []entry.Entry
-		entries, err = r.Next(deadline(t))
-		for i := range entries {
-			got = append(got, entries[i].Clone())
+	for o := geo.Offset(1); o < 500; o += 100 {
+		if err := a.Append(deadline(t), makeEntries(o, o+99)); err != nil {
+			t.Fatal(err)
+		}
+		for len(got) < int(o)+99 {
+			entries, err := r.Next(deadline(t))
+			if err != nil {
+				t.Fatal(err)
+			}
+			for i := range entries {
+				got = append(got, entries[i].Clone())
+			}
 		}
 	}
-	if !errors.Is(err, entry.ErrStored) {
-		t.Fatalf("got %v", err)
-	}
-	sameEntries(t, got, makeEntries(1, 3))
+	sameEntries(t, got, makeEntries(1, 500))
 }

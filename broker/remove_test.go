@@ -2,24 +2,12 @@ package broker
 
 import (
 	"errors"
-	"os"
-	"path/filepath"
 	"testing"
 
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
-	"geomq/broker/server/datadir"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/geo"
 )
-
-func removalJournal(t *testing.T, b *Broker) Journal {
-	t.Helper()
-	j, err := b.OpenJournal(deadline(t), storage.JournalConfig{Name: "DELETIONS-" + orders.Stream()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return j
-}
 
 // The replica is recreated right after each of twenty removals, at a different first offset, and then the server
 // restarts.
@@ -34,20 +22,12 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		if _, ok, err := l.SealedTo(deadline(t)); ok || err != nil {
 			t.Fatalf("round %d: an old seal is back: %t, %v", round, ok, err)
 		}
-		if !UsesEngine { // only earlier releases have a journal for each log
-			if seq, err := removalJournal(t, b).Append(deadline(t), 0, "1", nil); err != nil || seq != 1 {
-				t.Fatalf("round %d: an old deletion is back: %d, %v", round, seq, err)
-			}
-		}
-		appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
+		appendAll(t, l, logstore.AppenderConfig{Last: first - 1}, makeEntries(first, first+1999))
 		if err := errors.Join(l.PutSeal(deadline(t), sealOf(0)), b.Remove(deadline(t), orders)); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := b.Lookup(deadline(t), orders); !errors.Is(err, ErrNoLog) {
 			t.Fatalf("got %v", err)
-		}
-		if left, err := filepath.Glob(filepath.Join(datadir.Streams(b.cfg.Data), "*@*")); err != nil || len(left) > 0 {
-			t.Fatalf("round %d: files are left: %v, %v", round, left, err)
 		}
 		first += 777
 	}
@@ -55,68 +35,18 @@ func TestRecreatedReplicaIsEmpty(t *testing.T) {
 		t.Fatal("a second removal failed:", err)
 	}
 	l := openReplica(t, b, first)
-	appendAll(t, l, storage.AppenderConfig{Last: first - 1}, makeEntries(first, first+4))
+	appendAll(t, l, logstore.AppenderConfig{Last: first - 1}, makeEntries(first, first+4))
 	b.Close()
 	l = openReplica(t, openBroker(t, cfg), 1)
 	sameExtent(t, l, first, first+4, 5)
 	sameEntries(t, readTo(t, l, first, first+4), makeEntries(first, first+4))
 }
 
-// It is completed at the next start or before the log is recreated. The marker must never remove a newer log.
-func TestInterruptedRemovalIsCompleted(t *testing.T) {
-	skipOnEngine(t, "configuration files")
-	cfg := testConfig(t, "eu-west")
-	b := openBroker(t, cfg)
-	appendAll(t, openReplica(t, b, 1), storage.AppenderConfig{}, makeEntries(1, 100))
-	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
-		t.Fatal(err)
-	}
-	b.Close()
-	removeMeta(t, b)
-	b = openBroker(t, cfg)
-	if err := datadir.AwaitGone(deadline(t), datadir.Stream(b.cfg.Data, orders.Stream())); err != nil {
-		t.Fatal("the start left it:", err)
-	}
-	l := openReplica(t, b, 501)
-	sameExtent(t, l, 501, 500, 0)
-	appendAll(t, l, storage.AppenderConfig{Last: 500}, makeEntries(501, 510))
-	b.Close()
-	b = openBroker(t, cfg)
-	sameExtent(t, openReplica(t, b, 1), 501, 510, 10)
-
-	if err := datadir.NoteRemoval(b.cfg.Data, orders.Stream()); err != nil {
-		t.Fatal(err)
-	}
-	l = openReplica(t, b, 901)
-	sameExtent(t, l, 901, 900, 0)
-	appendAll(t, l, storage.AppenderConfig{Last: 900}, makeEntries(901, 905))
-	b.Close()
-	b = openBroker(t, cfg)
-	sameExtent(t, openReplica(t, b, 1), 901, 905, 5)
-
-	b.Close()
-	removeMeta(t, b)
-	b = openBroker(t, cfg)
-	if err := b.Remove(deadline(t), orders); err != nil {
-		t.Fatal(err)
-	}
-	sameExtent(t, openReplica(t, b, 1201), 1201, 1200, 0)
-}
-
-// removeMeta deletes the configuration, as the server does first when it deletes a stream. The server does not load
-// such a stream, but a new one of the same name finds its entries.
-func removeMeta(t *testing.T, b *Broker) {
-	t.Helper()
-	if err := os.Remove(filepath.Join(datadir.Stream(b.cfg.Data, orders.Stream()), "meta.inf")); err != nil {
-		t.Fatal(err)
-	}
-}
-
 func TestRemoveRejectsOrigin(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	l := openOrigin(t, b)
 	produce(t, l, unkeyed(1, 3))
-	if err := b.Remove(deadline(t), orders); !errors.Is(err, streams.ErrRole) {
+	if err := b.Remove(deadline(t), orders); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	sameExtent(t, l, 1, 3, 3)

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"testing"
 
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
-	"geomq/broker/server/jsapi"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logreader"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/entry"
-	"geomq/internal/testkit/must"
 )
 
 // produce publishes entries verbatim, as a producer would.
@@ -82,7 +81,7 @@ func TestRestoredEntriesReadUnchanged(t *testing.T) {
 		t.Fatal(err)
 	}
 	restored := makeEntries(21, 1500) // the holder died before it had sent everything
-	appendAll(t, l, storage.AppenderConfig{Last: 20}, restored)
+	appendAll(t, l, logstore.AppenderConfig{Last: 20}, restored)
 	if err := l.Unfence(deadline(t), topics); err != nil {
 		t.Fatal(err)
 	}
@@ -116,7 +115,7 @@ func clones(entries []entry.Entry) []entry.Entry {
 	return all
 }
 
-func readRest(t *testing.T, r *storage.Reader, to geo.Offset) []entry.Entry {
+func readRest(t *testing.T, r *logreader.Reader, to geo.Offset) []entry.Entry {
 	t.Helper()
 	var got []entry.Entry
 	for len(got) == 0 || got[len(got)-1].Offset < to {
@@ -141,14 +140,14 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 500); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, storage.AppenderConfig{}, makeEntries(1, 100))
+	appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 100))
 	b.Close()
 	b = openBroker(t, cfg)
 	l = openOrigin(t, b)
 	if err := l.BeginRestore(deadline(t), 200); err != nil {
 		t.Fatal(err)
 	}
-	appendAll(t, l, storage.AppenderConfig{Last: 100}, makeEntries(101, 150))
+	appendAll(t, l, logstore.AppenderConfig{Last: 100}, makeEntries(101, 150))
 	skip(t, l, 150, 10_150)
 	for range 2 {
 		if err := l.EndRestore(deadline(t)); err != nil {
@@ -166,53 +165,13 @@ func TestRestoreResumesAfterCrash(t *testing.T) {
 	sameExtent(t, l, 1, 10_151, 151)
 }
 
-// An old disk image has metadata that is newer than its entries. New messages at those offsets must not be decoded as
-// escaped.
-func TestEscapedRangesBeyondEndAreDropped(t *testing.T) {
-	skipOnEngine(t, "escaped entries in origins")
-	b := openBroker(t, testConfig(t, "us-east"))
-	l := openOrigin(t, b)
-	info, err := b.api.StreamInfo(deadline(t), orders.Stream())
-	if err != nil {
-		t.Fatal(err)
-	}
-	produce(t, l, makeEntries(1, 1))
-	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "1-50,90-99")); err != nil {
-		t.Fatal(err)
-	}
-	l = openOrigin(t, b)
-	want := []entry.Entry{forged(makeEntries(2, 2)[0])}
-	produce(t, l, want)
-	sameEntries(t, bare(readTo(t, l, 2, 2)), bare(want))
-	// Offset 1 is wrongly recorded as escaped, which must be an error.
-	r, err := l.Read(deadline(t), 1, 1<<20)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer r.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, entry.ErrStored) {
-		t.Fatalf("got %v", err)
-	}
-	if err := b.api.UpdateStream(deadline(t), streams.WithMetadata(info.Config, streams.EscapedKey, "rubbish")); err != nil {
-		t.Fatal(err)
-	}
-	r = must.Get(l.Read(deadline(t), 1, 1<<20))(t)
-	defer r.Close()
-	if _, err := r.Next(deadline(t)); !errors.Is(err, streams.ErrMetadata) {
-		t.Fatalf("got %v", err)
-	}
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: orders, Topics: []geo.Topic{"orders.>"}}); !errors.Is(err, jsapi.ErrConflict) {
-		t.Fatalf("got %v", err)
-	}
-}
-
 // Only announced offsets may be written.
 func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	l := openOrigin(t, openBroker(t, testConfig(t, "us-east")))
-	if _, err := l.Appender(deadline(t), storage.AppenderConfig{}); !errors.Is(err, streams.ErrRole) {
+	if _, err := l.Appender(deadline(t), logstore.AppenderConfig{}); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
-	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, streams.ErrRole) {
+	if err := l.BeginRestore(deadline(t), 10); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if _, err := l.Fence(deadline(t)); err != nil {
@@ -221,12 +180,12 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 	if err := l.BeginRestore(deadline(t), 10); err != nil {
 		t.Fatal(err)
 	}
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer a.Close()
-	if err := a.Append(deadline(t), makeEntries(1, 11)); !errors.Is(err, streams.ErrRole) {
+	if err := a.Append(deadline(t), makeEntries(1, 11)); !errors.Is(err, logdef.ErrRole) {
 		t.Fatalf("got %v", err)
 	}
 	if err := errors.Join(a.Append(deadline(t), makeEntries(1, 10)), a.Settle(deadline(t))); err != nil {
@@ -239,14 +198,14 @@ func TestAppenderRequiresFencedOrigin(t *testing.T) {
 // Appender. That record lies outside the escaped ranges, and must still be read as it was written.
 func TestControlRecordOutsideEscapedRangesReadsUnchanged(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
-	l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
+	l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: geo.ControlLog("us-east"), Topics: []geo.Topic{"unused"}, Fenced: true})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if err := l.BeginRestore(deadline(t), 100); err != nil {
 		t.Fatal(err)
 	}
-	a, err := l.Appender(deadline(t), storage.AppenderConfig{})
+	a, err := l.Appender(deadline(t), logstore.AppenderConfig{})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -62,7 +62,7 @@ func TestConfigurationIsChecked(t *testing.T) {
 
 func TestFailedStartReportsReason(t *testing.T) {
 	cfg := testConfig(t, "us-east")
-	if err := os.WriteFile(filepath.Join(cfg.Data, "jetstream"), nil, 0o600); err != nil {
+	if err := os.Symlink("missing", filepath.Join(cfg.Data, "jetstream")); err != nil {
 		t.Fatal(err)
 	}
 	_, err := Open(deadline(t), cfg)
@@ -82,7 +82,7 @@ func TestConfigurationFileIsPrivate(t *testing.T) {
 
 func TestServerSettingsAreApplied(t *testing.T) {
 	cfg := testConfig(t, "us-east")
-	cfg.SyncAlways, cfg.MaxStore, cfg.MaxPayload = true, 123<<20, 2<<20
+	cfg.SyncStreams, cfg.MaxStore, cfg.MaxPayload = true, 123<<20, 2<<20
 	cfg.ClientAdvertise = "geomq.example:4222"
 	cfg.Data = filepath.Join(cfg.Data, `a "quoted" \ directory`)
 	b := openBroker(t, cfg)

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/log/gate"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/internal/testkit"
 )
@@ -22,7 +22,7 @@ func spreadOrders(t testing.TB, b *Broker) (geo.Spread, []*CommitLog) {
 	s := geo.Spread{Queues: 4, Key: 3}
 	var queues []*CommitLog
 	for _, id := range s.CommitLogs("ORDERS", "us-east") {
-		l, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: id, Topics: []geo.Topic{"orders.>"}, Spread: s})
+		l, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: id, Topics: []geo.Topic{"orders.>"}, Spread: s})
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,7 +129,7 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	b := openBroker(t, testConfig(t, "us-east"))
 	s, queues := spreadOrders(t, b)
 	c, _ := plainClient(t, b)
-	prefix := streams.QueuesPrefix("ORDERS", s, secret)
+	prefix := logdef.QueuesPrefix("ORDERS", s, secret)
 	token := strings.Split(prefix, ".")[2]
 	observer := connect(t, b)
 	received, err := observer.SubscribeSync(">")
@@ -143,7 +143,7 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	}
 	// Even a client that knows the subject cannot publish to it.
 	for k := range s.Queues {
-		if err := publishes(c, fmt.Sprintf("%s%d.%s%s", prefix, k, gate.BothEntrances, subject)); !errors.Is(err, nats.ErrNoResponders) {
+		if err := publishes(c, fmt.Sprintf("%s%d.%s%s", prefix, k, gate.QueueInfix, subject)); !errors.Is(err, nats.ErrNoResponders) {
 			t.Fatalf("a client published into queue %d: %v", k, err)
 		}
 	}
@@ -156,11 +156,11 @@ func TestClientsCannotBypassKeyRouting(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	hidden := strings.Replace(strings.TrimSuffix(info.Config.Subjects[0], "orders.>"), string(streams.Entrances[0]), gate.BothEntrances, 1)
+	hidden := strings.TrimSuffix(info.Config.Subjects[0], "orders.>")
 	if !strings.HasPrefix(hidden, "GEOMQ.Q.hidden.") {
 		t.Fatalf("the info reveals %v", info.Config.Subjects)
 	}
-	for _, target := range []string{"orders.created.8", "orders.created", hidden + "orders.created.7", "GEOMQ.Q." + strings.Repeat("0", 32) + ".0." + gate.BothEntrances + "orders.x"} {
+	for _, target := range []string{"orders.created.8", "orders.created", hidden + "orders.created.7", "GEOMQ.Q." + strings.Repeat("0", 32) + ".0." + gate.QueueInfix + "orders.x"} {
 		for _, question := range []string{"$JS.API.DIRECT.GET." + stream + "." + subject, "$JS.API.STREAM.INFO." + stream} {
 			if err := c.PublishRequest(question, target, nil); err != nil {
 				t.Fatal(err)
@@ -227,7 +227,7 @@ func TestQueueStateSurvivesRestart(t *testing.T) {
 	}
 	other := s
 	other.Queues = 5
-	if _, err := b.OpenOrigin(deadline(t), streams.LogConfig{ID: queues[0].ID(), Topics: []geo.Topic{"orders.>"}, Spread: other}); err != nil {
+	if _, err := b.OpenOrigin(deadline(t), logdef.LogConfig{ID: queues[0].ID(), Topics: []geo.Topic{"orders.>"}, Spread: other}); err != nil {
 		t.Fatal(err)
 	}
 	if err := b.gate.Spread("ORDERS", []geo.Topic{"orders.>"}, s); err != nil {

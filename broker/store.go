@@ -8,23 +8,18 @@ import (
 
 	"geomq/broker/access"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
 	"geomq/geo"
 )
 
-// newStore returns the broker's storage, which is started before each server.
-func newStore(b *Broker) *logstore.Store { return logstore.New(storeConfig(b)) }
-
 func storeConfig(b *Broker) logstore.Config {
 	cfg := logstore.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
-		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Log: b.cfg.Log,
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
 	if b.roster != nil {
 		cfg.Roster = b.roster
@@ -32,22 +27,12 @@ func storeConfig(b *Broker) logstore.Config {
 		cfg.Stalled = b.cfg.Stalled
 		cfg.HasInterest = b.hasInterest
 		cfg.Elected = b.elected
-		cfg.Fence = func(id geo.CommitLog, c server.StreamConfig) server.StreamConfig {
-			return streams.Fence(c, id, b.cfg.Secret)
-		}
 	}
 	return cfg
 }
 
 func (b *Broker) isLazy(id geo.CommitLog) bool {
 	return !b.cfg.SyncAlways || (b.cfg.Lazy != nil && b.cfg.Lazy(id))
-}
-
-func (b *Broker) queued() int64 {
-	if b.store == nil {
-		return 0
-	}
-	return b.store.Queued()
 }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
@@ -65,7 +50,7 @@ func (b *Broker) sendQueue() (publish.SendQueue, error) {
 	if b.server() == nil {
 		return nil, server.ErrServerNotRunning
 	}
-	sender, err := b.Sender(nil)
+	sender, err := b.Sender()
 	if err != nil {
 		return nil, err
 	}
@@ -82,6 +67,9 @@ func (p producers) Policy(id geo.CommitLog, replicated bool) (policy publish.Par
 	} else if cfg.Ceiling != nil && !replicated {
 		policy.Reservation = ceiling(cfg.Ceiling(id))
 	}
+	if !id.Control() {
+		policy.Deposed = p.b.deposed.Load
+	}
 	if id.Log.Internal() {
 		return policy
 	}
@@ -89,11 +77,8 @@ func (p producers) Policy(id geo.CommitLog, replicated bool) (policy publish.Par
 	if cfg.PublishLatency != nil {
 		policy.Latency = cfg.PublishLatency(id)
 	}
-	if cfg.Confirmer == nil {
-		return policy
-	}
-	if c := cfg.Confirmer(id); c != nil {
-		policy.Confirmer = confirmer{c}
+	if cfg.Confirmer != nil {
+		policy.Confirmer = cfg.Confirmer(id)
 	}
 	return policy
 }
@@ -103,7 +88,7 @@ func (p producers) CheckPublish(id geo.CommitLog, subject string, header func(st
 	if !p.b.hasVirtual.Load() { // a starting broker of a cluster can already lead a log
 		return publish.Verdict{}
 	}
-	return publish.Verdict(p.b.virtual.CheckPublish(id, subject, header))
+	return p.b.virtual.CheckPublish(id, subject, header)
 }
 
 func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
@@ -113,22 +98,15 @@ func (p producers) Block(topics geo.Topics) (unblock func(), err error) {
 // reservation implements publish.Reservation with Config.Reserved.
 type reservation struct {
 	id       geo.CommitLog
-	reserved storage.Reserved
+	reserved func(id geo.CommitLog, next geo.Offset) bool
 }
 
-func (r reservation) Covers(last geo.Offset) bool {
-	reserved, _ := r.reserved(r.id, last)
-	return reserved
-}
+func (r reservation) Covers(last geo.Offset) bool { return r.reserved(r.id, last) }
 
 // ceiling implements publish.Reservation with a result of Config.Ceiling.
 type ceiling func() geo.Offset
 
 func (c ceiling) Covers(last geo.Offset) bool { return last <= c() }
 
-// confirmer implements publish.Confirmer.
-type confirmer struct{ storage.Confirmer }
-
-func (c confirmer) Hold(ack publish.HeldAck) bool {
-	return c.Confirmer.Hold(storage.HeldAckOf(ack.Offset, ack))
-}
+// Store returns the storage of the logs.
+func (b *Broker) Store() *logstore.Store { return b.store }

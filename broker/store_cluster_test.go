@@ -14,9 +14,10 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/server/datadir"
+	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
@@ -32,9 +33,6 @@ type storeCluster struct {
 var ordersTopics = []geo.Topic{"orders.>"}
 
 func newStoreCluster(t *testing.T) *storeCluster {
-	if !UsesEngine {
-		t.Skip("only the storage engine")
-	}
 	t.Parallel()
 	cfgs := clusterConfigs(t)
 	return &storeCluster{t, cfgs, openBrokers(t, cfgs)}
@@ -60,7 +58,7 @@ func (c *storeCluster) restart(change func(*Config), which ...int) {
 
 func (c *storeCluster) wipe(cfg *Config) { cfg.Data = c.TempDir() }
 
-func (c *storeCluster) open(cfg streams.LogConfig) *CommitLog {
+func (c *storeCluster) open(cfg logdef.LogConfig) *CommitLog {
 	c.Helper()
 	cfg.ID = orders
 	cfg.Topics = ordersTopics
@@ -131,20 +129,20 @@ func (c *storeCluster) checkEachLeader(last geo.Offset) geo.Offset {
 
 func TestClusterServesAfterDisksAreWiped(t *testing.T) {
 	c := newStoreCluster(t)
-	c.open(streams.LogConfig{Replicas: 3})
+	c.open(logdef.LogConfig{Replicas: 3})
 	last := c.checkEachLeader(0)
 
 	c.restart(c.wipe, 0)
 	last = c.checkEachLeader(last)
 
 	c.restart(c.wipe, 0, 1)
-	l := c.open(streams.LogConfig{Replicas: 3})
+	l := c.open(logdef.LogConfig{Replicas: 3})
 	if doubt := must.Get(l.Doubt(deadline(t)))(t); doubt == "" {
 		t.Error("the log is trusted, although most of its copies were lost")
 	}
 	c.wantClosed()
 	must.Get(l.Fence(deadline(t)))(t)
-	if err := l.Unfence(deadline(t), ordersTopics); !errors.Is(err, storage.ErrDoubt) {
+	if err := l.Unfence(deadline(t), ordersTopics); !errors.Is(err, ErrDoubt) {
 		t.Errorf("Unfence before the recovery: %v", err)
 	}
 	must.NoError(t, l.Trust(deadline(t)))
@@ -152,13 +150,64 @@ func TestClusterServesAfterDisksAreWiped(t *testing.T) {
 	c.checkEachLeader(last)
 
 	c.restart(c.wipe, 0, 1, 2)
-	c.open(streams.LogConfig{Replicas: 3})
+	c.open(logdef.LogConfig{Replicas: 3})
 	c.checkEachLeader(0)
+}
+
+// JetStream takes 4 to 9 s to elect a meta leader after a restart. Here it never does, because it expects seven members.
+func TestClusterServesLogsWithoutAMetaLeader(t *testing.T) {
+	c := newStoreCluster(t)
+	c.open(logdef.LogConfig{Replicas: 3})
+	js := must.Get(testkit.JetStream(connect(t, c.brokers[0])))(t)
+	must.Get(js.CreateStream(deadline(t), jetstream.StreamConfig{Name: "OWN", Subjects: []string{"own.>"}}))(t)
+	var absent []string
+	for range 4 {
+		absent = append(absent, testkit.FreePort(t))
+	}
+	c.restart(func(cfg *Config) {
+		cfg.SkipElection = true
+		cfg.Routes = slices.Concat(cfg.Routes, absent)
+		must.NoError(t, os.RemoveAll(datadir.Group(cfg.Data, datadir.MetaGroup)))
+	}, 0, 1, 2)
+
+	var l *CommitLog
+	for _, b := range c.brokers { // as their nodes would
+		l = must.Get(b.OpenOrigin(deadline(t), logdef.LogConfig{ID: orders, Topics: ordersTopics, Replicas: 3}))(t)
+	}
+	must.Get(l.Fence(deadline(t)))(t)
+	must.NoError(t, l.Unfence(deadline(t), ordersTopics))
+	c.checkEachLeader(0)
+	js = must.Get(testkit.JetStream(connect(t, c.brokers[0])))(t)
+	if name, err := js.StreamNameBySubject(deadline(t), "orders.a"); err != nil || name != orders.Stream() {
+		t.Errorf("a lookup by subject has returned %q, %v", name, err)
+	}
+
+	other := logdef.LogConfig{ID: geo.CommitLog{Log: "OTHER", Queue: geo.SoleQueue, Origin: "us-east"}, Topics: []geo.Topic{"own.a"}, Replicas: 3}
+	must.Eventually(t, time.Minute, func() error {
+		_, err := c.brokers[1].OpenOrigin(deadline(t), other)
+		if err == nil {
+			t.Fatal("a log has the subjects of a client's stream")
+		}
+		if errors.Is(err, jsapi.ErrConflict) {
+			return nil
+		}
+		return err
+	})
+	other.Topics = []geo.Topic{"other.>"}
+	must.Get(c.brokers[1].OpenOrigin(deadline(t), other))(t)
+	for name, want := range map[string]bool{"OWN": true, "ORDERS": false} {
+		if exists, err := c.brokers[2].api.Exists(deadline(t), name); err != nil || exists != want {
+			t.Errorf("the stream %s exists: %t, %v", name, exists, err)
+		}
+	}
+	if slices.ContainsFunc(c.brokers, func(b *Broker) bool { return b.server().JetStreamIsLeader() }) {
+		t.Error("JetStream has elected a leader, so the test proves nothing")
+	}
 }
 
 func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {
 	c := newStoreCluster(t)
-	l := c.open(streams.LogConfig{Home: c.brokers[2].Name()})
+	l := c.open(logdef.LogConfig{Home: c.brokers[2].Name()})
 	c.mustPublish(0, 1)
 	must.NoError(t, l.Promised(deadline(t), 1, 100))
 	wantBound := func(want geo.Offset) {
@@ -190,7 +239,7 @@ func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {
 	wantBound(200)
 
 	must.NoError(t, c.brokers[0].RemoveOrigin(deadline(t), orders))
-	l = c.open(streams.LogConfig{Home: c.brokers[2].Name()})
+	l = c.open(logdef.LogConfig{Home: c.brokers[2].Name()})
 	if _, ceiling, err := l.Promise(deadline(t)); err != nil || ceiling != 0 {
 		t.Errorf("a new log has the bound %d, %v", ceiling, err)
 	}
@@ -198,10 +247,10 @@ func TestSingleCopyStaysClosedAndKeepsItsBound(t *testing.T) {
 
 func TestInventoryDoesNotWaitForAStoppedBroker(t *testing.T) {
 	c := newStoreCluster(t)
-	c.open(streams.LogConfig{Replicas: 3})
+	c.open(logdef.LogConfig{Replicas: 3})
 	single := geo.CommitLog{Log: "SINGLE", Queue: geo.SoleQueue, Origin: "us-east"}
 	down := c.brokers[2]
-	must.Get(down.OpenOrigin(deadline(t), streams.LogConfig{ID: single, Topics: []geo.Topic{"single"}, Home: down.Name()}))(t)
+	must.Get(down.OpenOrigin(deadline(t), logdef.LogConfig{ID: single, Topics: []geo.Topic{"single"}, Home: down.Name()}))(t)
 	must.Get(c.brokers[0].CommitLogs(deadline(t)))(t)
 	down.Close()
 	must.Eventually(t, time.Minute, func() error {
@@ -225,10 +274,10 @@ func TestInventoryDoesNotWaitForAStoppedBroker(t *testing.T) {
 
 func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
 	c := newStoreCluster(t)
-	l := must.Get(c.brokers[0].OpenReplica(deadline(t), streams.ReplicaConfig{ID: orders, Replicas: 3}))(t)
+	l := must.Get(c.brokers[0].OpenReplica(deadline(t), logdef.ReplicaConfig{ID: orders, Replicas: 3}))(t)
 	all := makeEntries(1, 3000)
-	appendAll(t, l, storage.AppenderConfig{}, all)
-	await(t, func() bool { return must.Get(c.brokers[2].OwnCopies())(t)[orders].Extent.Last == 3000 })
+	appendAll(t, l, logstore.AppenderConfig{}, all)
+	await(t, func() bool { return c.brokers[2].OwnCopies()[orders].Last == 3000 })
 	c.restart(func(cfg *Config) {
 		files := must.Get(filepath.Glob(filepath.Join(logstore.Dir(cfg.Data), "r3-*", "parts", "1", "*")))(t)
 		if len(files) == 0 {
@@ -240,4 +289,16 @@ func TestReaderAtADamagedFollowerMissesNothing(t *testing.T) {
 	}, 2)
 	at := must.Get(c.brokers[2].Lookup(deadline(t), orders))(t)
 	sameEntries(t, upTo(t, replayed(t, at, 1), 3000), all)
+}
+
+func flipMiddle(t *testing.T, path string) {
+	t.Helper()
+	text, err := os.ReadFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text[len(text)/2] ^= 0x10
+	if err := os.WriteFile(path, text, 0o600); err != nil {
+		t.Fatal(err)
+	}
 }

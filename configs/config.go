@@ -77,6 +77,8 @@ type Own struct {
 	Allow bool
 	// MaxBytes limits their total size in the region. Zero is a quarter of the disk, or of Broker.MaxStore if that is smaller.
 	MaxBytes Bytes
+	// Flush applies to all that JetStream stores, except for a stream with the persist mode async.
+	Flush Flush
 }
 
 // Role is a node's role.
@@ -181,8 +183,6 @@ type Broker struct {
 	// OpenWait is how long the recovery of a log that may have lost its newest entries waits for unreachable regions
 	// before it proceeds without them.
 	OpenWait time.Duration
-	// RebuildWholeLogs disables the repair of single block files.
-	RebuildWholeLogs bool
 }
 
 // Clustered reports whether the region's brokers form a cluster.
@@ -284,9 +284,12 @@ type Log struct {
 	Regions []geo.Region
 	Mode    Mode
 	// Copies is the replication factor for ModeSync, 3 or 5. Zero means Broker.Copies.
-	Copies    int
-	Flush     Flush
-	Retention Retention
+	Copies int
+	Flush  Flush
+	// ConfirmsSynced is set if the file names flush: sync explicitly. Only replicas that sync then count for Confirm. The default does
+	// not demand that, because a region of 0.5.0 does not sync by default.
+	ConfirmsSynced bool
+	Retention      Retention
 	// DedupeWindow is how long a broker remembers Nats-Msg-Id values. It stays zero if it is not set, because only a value that
 	// is set also limits the time in which groups compare copies. See EffectiveDedupeWindow.
 	DedupeWindow time.Duration
@@ -296,8 +299,8 @@ type Log struct {
 	View bool
 	// Broadcast delivers the new entries of all origins to core NATS subscribers. Logs derived from this one do not inherit it.
 	Broadcast bool
-	// Compress compresses the log's full block files in this region.
-	Compress bool
+	// Uncompressed stores the log's new chunks raw in this region. The file says compress: false.
+	Uncompressed bool
 	// HoldOrphans leaves the log's orphaned messages in the ledger until an operator republishes or discards them. It also applies
 	// to its dead letters and delayed messages.
 	HoldOrphans bool

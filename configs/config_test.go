@@ -45,9 +45,9 @@ func TestMinimalFileGetsAllDefaults(t *testing.T) {
 		Scrub: Scrub{Rate: 8 << 20},
 		Failover: Failover{Takeover: TakeoverAuto, OnSilence: SilenceWait, DownAfter: 3 * time.Second,
 			Failback: FailbackAuto, HomeAfter: 30 * time.Second},
-		Own: Own{Allow: true}, Status: Status{Tolerance: 5 * time.Second},
+		Own: Own{Allow: true, Flush: FlushSync}, Status: Status{Tolerance: 5 * time.Second},
 		Logs: []Log{{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}, Regions: []geo.Region{"us-east"},
-			Mode: ModeSingle, Flush: defaultFlush,
+			Mode: ModeSingle, Flush: FlushSync,
 			MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 1}},
 	}
 	if !reflect.DeepEqual(*c, want) {
@@ -75,7 +75,7 @@ link: {credit: 8MiB, frame: 65536, compression: s2, heartbeat: 1.5s, via: {eu-we
 disk: {stop_replicas: 20, fence_origins: 0}
 scrub: {rate: 0}
 failover: {takeover: manual, on_silence: takeover, down_after: 5s, failback: manual, home_after: 1m}
-own: {allow: false, max_bytes: 5GiB}
+own: {allow: false, max_bytes: 5GiB, flush: async}
 status: {tolerance: 30s}
 logs:
 - name: A
@@ -103,12 +103,12 @@ logs:
 		Disk: Disk{StopReplicas: 20},
 		Failover: Failover{Takeover: TakeoverManual, OnSilence: SilenceTakeover, DownAfter: 5 * time.Second,
 			Failback: FailbackManual, HomeAfter: time.Minute},
-		Own: Own{MaxBytes: 5 * gib}, Status: Status{Tolerance: 30 * time.Second},
+		Own: Own{MaxBytes: 5 * gib, Flush: FlushAsync}, Status: Status{Tolerance: 30 * time.Second},
 		Logs: []Log{
-			{Name: "A", Topics: []geo.Topic{"a.>", "b"}, Regions: []geo.Region{"us-east"}, Mode: ModeSingle, Flush: FlushSync,
+			{Name: "A", Topics: []geo.Topic{"a.>", "b"}, Regions: []geo.Region{"us-east"}, Mode: ModeSingle, Flush: FlushSync, ConfirmsSynced: true,
 				Retention: Retention{MaxAge: 14 * 24 * time.Hour, MaxBytes: 1 << 30, MaxEntries: 9}, DedupeWindow: 24 * time.Hour,
 				MaxUnreplicated: MaxUnreplicated{Regions: 1, Action: ActionWarn}, Queues: 4, Key: Key{Token: 2}},
-			{Name: "B", Topics: []geo.Topic{"c"}, Regions: []geo.Region{"eu-west", "us-east"}, Mode: ModeSync, Flush: defaultFlush,
+			{Name: "B", Topics: []geo.Topic{"c"}, Regions: []geo.Region{"eu-west", "us-east"}, Mode: ModeSync, Flush: FlushSync,
 				View: true, MaxUnreplicated: MaxUnreplicated{Entries: 7, Regions: 1, Action: ActionRefuse}, Queues: 1},
 		},
 	}
@@ -205,7 +205,10 @@ func TestEveryFieldIsInTheReference(t *testing.T) {
 	delete(want, "logs[].home") // only for buckets, which are not in the file
 	delete(want, "logs[].history")
 	delete(want, "logs[].confirm.lost_regions") // set by WithRegions
+	delete(want, "logs[].confirms_synced")      // set by logs[].flush
 	delete(want, "link.always_zstd")            // set by link.compression
+	delete(want, "logs[].uncompressed")
+	want["logs[].compress"] = true // its opposite
 	got := map[string]bool{}
 	for _, f := range Reference() {
 		got[f.Path] = true
@@ -248,7 +251,7 @@ func snake(name string) string {
 func TestReferenceShowsActualDefaults(t *testing.T) {
 	want := map[string]string{
 		"region": "required", "listen.nats": "127.0.0.1:4222", "insecure": "false", "broker.max_payload": "1MiB",
-		"broker.max_store": "0", "link.credit": "16MiB", "link.frame": "256KiB", "link.heartbeat": "1s", "logs[].flush": string(defaultFlush),
+		"broker.max_store": "0", "link.credit": "16MiB", "link.frame": "256KiB", "link.heartbeat": "1s", "logs[].flush": string(FlushSync),
 	}
 	for _, f := range Reference() {
 		if d, ok := want[f.Path]; ok && d != f.Default {
@@ -287,6 +290,31 @@ func TestExplicitZstdDiffersFromTheDefault(t *testing.T) {
 				t.Errorf("%+v from:\n%s", c.Link, data)
 			}
 			data, _ = c.Marshal() // Parse fails after an error
+		}
+	}
+}
+
+func TestOnlyAnExplicitFlushSyncDemandsSyncedConfirmations(t *testing.T) {
+	for text, want := range map[string]bool{oneLog: false, oneLog + "  flush: sync\n": true} {
+		data := []byte(text)
+		for range 2 { // also after Marshal
+			c, err := Parse(data)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if log := c.Logs[0]; log.Flush != FlushSync || log.ConfirmsSynced != want {
+				t.Errorf("%+v from:\n%s", log, data)
+			}
+			data, _ = c.Marshal() // Parse fails after an error
+		}
+	}
+}
+
+func TestLogsAreCompressedByDefault(t *testing.T) {
+	for option, want := range map[string]bool{"": true, ", compress: true": true, ", compress: false": false} {
+		c := parsed(t, "region: us-east\ndata: /data\nlogs: [{name: ORDERS, topics: [orders.>]"+option+"}]\n")
+		if got := !c.Logs[0].Uncompressed; got != want {
+			t.Errorf("with %q, compressed is %t", option, got)
 		}
 	}
 }

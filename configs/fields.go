@@ -113,7 +113,6 @@ func (b *Broker) fields() section {
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
 		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the broker's disk usage; 0 is unlimited."},
 		{"open_wait", spanOf(&b.OpenWait), "", "How long a log that may have lost its newest entries waits for regions that could have them, up to 1h."},
-		{"rebuild_whole_logs", optionalFlagOf(&b.RebuildWholeLogs), "false", "Whether a log with a lost or corrupt block file is fetched again as a whole, instead of being repaired in place."},
 	}
 }
 
@@ -150,6 +149,7 @@ func (o *Own) fields() section {
 	return section{
 		{"allow", flagOf(&o.Allow), "", "Whether clients may create their own streams, buckets and object stores, which are not replicated to other regions."},
 		{"max_bytes", sizeOf(&o.MaxBytes), "", "Limit on their total size; 0 is a quarter of the disk, or of broker.max_store if that is smaller."},
+		{"flush", enumOf(&o.Flush), "", "For those streams and their consumers. async: acknowledge from the page cache, as plain NATS does; sync: after fsync."},
 	}
 }
 
@@ -172,13 +172,13 @@ func (l *Log) fields() section {
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
 		{"mode", enumOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
 		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
-		{"flush", enumOf(&l.Flush), string(defaultFlush), "async: acknowledge from the page cache; sync: after fsync."},
+		{"flush", logFlush{l}, string(FlushSync), "async: acknowledge from the page cache; sync: after fsync."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h. If it is set below 10m, groups also skip copies from other regions only within it."},
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},
 		{"view", flagOf(&l.View), "", "Whether each region also has NAME@all: the messages of all origins, deduplicated by key."},
 		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},
-		{"compress", optionalFlagOf(&l.Compress), "false", "Whether this region compresses the log's files on disk. Files that are already full stay as they are."},
+		{"compress", negatedFlagOf(&l.Uncompressed), "true", "Whether this region compresses the log on disk. A change applies to new data."},
 		{"hold_orphans", optionalFlagOf(&l.HoldOrphans), "false", "Whether orphaned messages wait in the ledger for an operator, instead of being republished automatically."},
 		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may also read the log from slaves, which lag slightly."},
 		{"confirm", l.Confirm.fields(), "", ""},

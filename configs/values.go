@@ -84,6 +84,21 @@ func (c linkCompression) encode() *yaml.Node {
 	return enumOf(&c.link.Compression).encode()
 }
 
+// logFlush is a log's flush, whose default differs from an explicit sync.
+type logFlush struct{ log *Log }
+
+func (f logFlush) decode(d *decoder, path string, n *yaml.Node) {
+	enumOf(&f.log.Flush).decode(d, path, n)
+	f.log.ConfirmsSynced = f.log.Flush == FlushSync
+}
+
+func (f logFlush) encode() *yaml.Node {
+	if f.log.Flush == FlushSync && !f.log.ConfirmsSynced {
+		return nil
+	}
+	return enumOf(&f.log.Flush).encode()
+}
+
 var booleans = map[string]bool{
 	"true": true, "yes": true, "on": true, "1": true,
 	"false": false, "no": false, "off": false, "0": false,
@@ -115,6 +130,24 @@ func (f optionalFlag) encode() *yaml.Node {
 		return nil
 	}
 	return f.flag.encode()
+}
+
+// negatedFlag is a flag that is true by default, and is written only when false. Its field has the opposite value.
+type negatedFlag struct{ off *bool }
+
+func negatedFlagOf(off *bool) value { return negatedFlag{off} }
+
+func (f negatedFlag) decode(d *decoder, path string, n *yaml.Node) {
+	on := !*f.off
+	flag{&on}.decode(d, path, n)
+	*f.off = !on
+}
+
+func (f negatedFlag) encode() *yaml.Node {
+	if !*f.off {
+		return nil
+	}
+	return flag{new(false)}.encode()
 }
 
 // optionalInteger is an integer that is not written if it is zero.

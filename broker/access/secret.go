@@ -18,7 +18,13 @@ const (
 	Client = "client" // all clients without credentials, in account APP
 	Link   = "link"   // sinks of other regions, in account LinkAccount
 	System = "sys"    // the system account
-	Route  = "route"  // routes between the servers of a cluster
+)
+
+// Route is the user of the routes between the servers of a cluster. Its name changes with each release that cannot share a cluster
+// with its predecessor, so that the two never connect. OutdatedRoute is that of 0.5.0 and earlier.
+const (
+	Route         = "route-2"
+	OutdatedRoute = "route"
 )
 
 // Password derives a user's password from the deployment's secret.
@@ -29,7 +35,7 @@ func LocalPassword(secret []byte, user string) string {
 	return Derive(secret, "local password of "+user)
 }
 
-// Token returns the secret part of the subjects at which an internal stream is written. JetStream publishes to reply
+// Token returns the secret part of the subjects at which a log's queues are written. JetStream publishes to reply
 // and deliver subjects without checking the client's permissions, so any subject that can be guessed can be written.
 func Token(secret []byte, stream string) string {
 	return Derive(secret, "ingest of "+stream)[:32]

@@ -9,11 +9,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
+	"geomq/internal/sys"
 )
 
 // evacuationInterval is the time between checks of a broker's remaining copies. Each lists all streams.
@@ -24,10 +24,9 @@ const electionsTimeout = 20 * time.Second
 
 // Membership removes brokers from a cluster. Its methods can be repeated after an error or a crash.
 type Membership struct {
-	api *jsapi.Client
-	// roster is nil unless the logs of a cluster are in store.
+	api    *jsapi.Client
 	store  *logstore.Store
-	roster *Roster
+	roster *Roster // nil for a standalone broker
 }
 
 // Membership returns the Membership of the Inventory's cluster.
@@ -44,7 +43,7 @@ func (m Membership) Members() []jsapi.Member {
 // Find returns the member that has a name or a Raft ID.
 func (m Membership) Find(name string) (jsapi.Member, bool) {
 	for _, member := range m.Members() {
-		if member.ID == name || member.ID == private.RaftID(name) {
+		if member.ID == name || member.ID == jsapi.RaftID(name) {
 			return member, true
 		}
 	}
@@ -128,12 +127,12 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 	err = api.Streams(ctx, func(info *server.StreamInfo) {
 		cfg := &info.Config
 		led[cfg.Name] = info.Cluster != nil && info.Cluster.Leader != ""
-		if !led[cfg.Name] || isSenderStream(account, cfg.Name) || !match(info) {
+		if !led[cfg.Name] || !match(info) {
 			return
 		}
 		managed := cfg.Metadata[jsapi.MetaRole] != "" || cfg.Metadata[jsapi.MetaBucket] != ""
 		found = append(found, jsapi.Assignment{
-			Account: account, Stream: cfg.Name, Replicas: cfg.Replicas, Home: streams.HomeOf(cfg.Placement), OfClient: !managed,
+			Account: account, Stream: cfg.Name, Replicas: cfg.Replicas, Home: logdef.HomeOf(cfg.Placement), OfClient: !managed,
 			Moving: info.Cluster.Desired != nil,
 		})
 	})
@@ -141,7 +140,7 @@ func (m Membership) listAccount(ctx context.Context, account string, match strea
 		return nil, err
 	}
 	for _, name := range names {
-		if !led[name] && !isSenderStream(account, name) {
+		if !led[name] {
 			return nil, &jsapi.LeaderlessError{Account: account, Stream: name}
 		}
 	}
@@ -242,7 +241,7 @@ func (m Membership) shrinkBuckets(ctx context.Context, removed jsapi.Member) err
 // Replicas returns the configured number of a stream's copies, which may exceed the number of members. It is 0 if the
 // stream does not exist.
 func (m Membership) Replicas(ctx context.Context, stream string) (int, error) {
-	info, err := m.api.Current(ctx, stream)
+	info, err := m.api.StreamInfo(ctx, stream)
 	if err != nil {
 		return 0, jsapi.IgnoreNoStream(err)
 	}
@@ -263,4 +262,11 @@ func (m Membership) awaitVacant(ctx context.Context, member jsapi.Member, step f
 			return err
 		}
 	}
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	if sys.Sleep(ctx, d) {
+		return nil
+	}
+	return context.Cause(ctx)
 }

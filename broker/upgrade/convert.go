@@ -12,13 +12,14 @@ import (
 	"time"
 
 	"geomq/broker/log/logstore"
-	"geomq/broker/log/storage"
+	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/upgrade/patches"
 	"geomq/geo"
 	"geomq/geo/entry"
 )
 
-// importWorkers is the number of streams that a broker imports at once.
+// importWorkers is the number of streams that a broker reads or imports at once.
 const importWorkers = 4
 
 // ErrNoSpace means that the disk has no room for both forms of the logs.
@@ -33,10 +34,27 @@ type Conversion struct {
 	StoppedCleanly bool
 	// Prepare, if not nil, must durably make earlier releases refuse the data directory.
 	Prepare func() error
+	// Rejoined, if not nil, is called once the Store has started. Its files are no copy from then on, even if the directory was one.
+	Rejoined func() error
+	// TailSafe, if not nil, reports whether a stream is known to have all entries that the earlier release has written to it.
+	TailSafe func(stream string) bool
+	// Waiting, if not nil, is called with the reason why the start may take hours. It may be called concurrently, and after the start.
+	Waiting func(reason string)
 	// Free, if not nil, replaces the query for the free space of the disk.
 	Free func() (int64, error)
 	// Log receives the progress.
 	Log *slog.Logger
+}
+
+// ReportOutdated reports that a broker of the cluster runs 0.5.0 or an earlier release.
+func (c Conversion) ReportOutdated() {
+	c.reportWaiting("another broker of the region runs 0.5.0 or earlier: drain the region, stop all its brokers, and start them with this release")
+}
+
+func (c Conversion) reportWaiting(reason string) {
+	if c.Waiting != nil {
+		c.Waiting(reason)
+	}
 }
 
 // Config configures a conversion. See broker.Config for the fields.
@@ -64,6 +82,10 @@ type Host interface {
 // the region have done so. The caller must hold the directory's lock.
 func Convert(ctx context.Context, cfg Config, host Host) error {
 	began := time.Now()
+	if err := cfg.checkMembers(); err != nil {
+		return err
+	}
+	cfg.reportWaiting("the node converts the data of an earlier release, for which all brokers of its cluster must run this one; its log shows the progress")
 	if err := begin(cfg.Data, cfg.StoppedCleanly); err != nil {
 		return err
 	}
@@ -79,7 +101,17 @@ func Convert(ctx context.Context, cfg Config, host Host) error {
 		return err
 	}
 	cfg.Log.Info("converted the data of the earlier release", "took", time.Since(began).Round(time.Millisecond).String())
-	return commit(cfg.Data)
+	return cfg.commit(c.rounds.current)
+}
+
+// checkMembers fails if the rounds would not wait for every broker of the earlier release's cluster.
+func (c *Config) checkMembers() error {
+	members := datadir.MetaMembers(c.Data)
+	if members <= max(c.Brokers, 1) {
+		return nil
+	}
+	return fmt.Errorf("the cluster had %d brokers, but broker.brokers is %d, so the logs of the others would be lost; set broker.brokers to %[1]d "+
+		"on all of them, and start them all; to do without a broker, first remove it with the earlier release", members, c.Brokers)
 }
 
 // conversion is one call of Convert.
@@ -98,6 +130,12 @@ func (c *conversion) run(ctx context.Context) (err error) {
 	}
 	if err := c.cfg.await(ctx, c.host.Join); err != nil {
 		return err
+	}
+	// Otherwise every start of a copied directory would discard the members' IDs again, and the shards would count as lost.
+	if c.cfg.Rejoined != nil {
+		if err := c.cfg.Rejoined(); err != nil {
+			return err
+		}
 	}
 	if c.rounds, err = openRounds(ctx, c.cfg, c.store); err != nil {
 		return err
@@ -143,7 +181,13 @@ func (c *conversion) runRound(ctx context.Context) error {
 	if err := c.fillDamage(ctx, p); err != nil {
 		return err
 	}
+	if err := c.applyPatches(ctx, p); err != nil {
+		return err
+	}
 	if err := c.prepare(p); err != nil {
+		return err
+	}
+	if err := c.writeReceipt(r, p); err != nil {
 		return err
 	}
 	return c.rounds.finish(ctx, r, record{Step: prepared})
@@ -202,11 +246,20 @@ func (c *conversion) imageOf(p *plan, name string) logstore.Image {
 	if isJournal(name) {
 		return p.journalImage(name)
 	}
-	image, err := p.logImage(name)
+	image, err := p.logImage(name, c.mayHaveLostWrites(name))
 	if err != nil {
 		c.cfg.Log.Error("some consumers could not be converted; groups continue at their last known positions, and clients must create their own consumers again", "error", err)
 	}
 	return image
+}
+
+// mayHaveLostWrites reports whether a merged view of a standalone broker may lack its newest entries. The node assumes that a view is
+// synced if its log is, which the earlier release did not do by default. A log's checkpoint records that, but a view has none.
+func (c *conversion) mayHaveLostWrites(name string) bool {
+	if _, notLog := geo.ParseCommitLog(name); notLog == nil {
+		return false
+	}
+	return c.cfg.Brokers <= 1 && c.cfg.TailSafe != nil && !c.cfg.TailSafe(name)
 }
 
 // importImage tries again if an earlier round has left a part that has lost entries.
@@ -271,7 +324,7 @@ func (c *conversion) readSharedSeals(ctx context.Context, p *plan) (map[string][
 		if err != nil {
 			return nil, err
 		}
-		seal, err := storage.DecodeSeal(m.Body)
+		seal, err := logstore.DecodeSeal(m.Body)
 		tokens := strings.Split(string(m.Subject), ".") // geomq.seal.LOG.BLOCK
 		if err != nil || len(tokens) != 4 {
 			continue
@@ -311,23 +364,46 @@ func (c *conversion) fillDamage(ctx context.Context, p *plan) error {
 	return nil
 }
 
+// applyPatches corrects the entries of logs, if this broker has the best copy of their patches.
+func (c *conversion) applyPatches(ctx context.Context, p *plan) error {
+	copies := p.copies[patches.Stream]
+	if len(copies) == 0 || copies[0].Broker != c.cfg.Broker {
+		return nil
+	}
+	return c.repeat(ctx, func() error { return patches.Apply(ctx, c.store, c.own.files[patches.Stream].Read(ctx), c.cfg.Log) })
+}
+
 // prepare readies the data directory for the commit.
 func (c *conversion) prepare(p *plan) error {
 	for _, source := range c.sources(p) {
 		id, notLog := geo.ParseLogOrView(source.Name)
-		if notLog != nil || c.cfg.TailLost == nil || !p.lacksTail(source.Name) {
+		if notLog != nil || !p.lacksTail(source.Name) {
 			continue
 		}
-		if err := c.cfg.TailLost(id); err != nil {
-			return fmt.Errorf("record that %s has lost its newest entries: %w", id, err)
-		}
-	}
-	if c.cfg.Prepare != nil {
-		if err := c.cfg.Prepare(); err != nil {
+		if err := c.cfg.reportTailLost(id); err != nil {
 			return err
 		}
 	}
-	return createPlaceholder(c.cfg.Data)
+	return c.cfg.refuseEarlierReleases()
+}
+
+func (c *Config) reportTailLost(id geo.CommitLog) error {
+	if c.TailLost == nil {
+		return nil
+	}
+	if err := c.TailLost(id); err != nil {
+		return fmt.Errorf("record that %s has lost its newest entries: %w", id, err)
+	}
+	return nil
+}
+
+func (c *Config) refuseEarlierReleases() error {
+	if c.Prepare != nil {
+		if err := c.Prepare(); err != nil {
+			return err
+		}
+	}
+	return createPlaceholder(c.Data)
 }
 
 // forEach makes up to importWorkers calls at once. It returns the first error, which cancels the others.

@@ -2,8 +2,10 @@ package upgrade
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
@@ -14,7 +16,9 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -22,20 +26,20 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/consume/cursors"
-	"geomq/broker/consume/cursors/statelog"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/part"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
 	"geomq/broker/upgrade/filestore"
+	"geomq/broker/upgrade/patches"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
+	"geomq/mirror"
 )
 
 var (
@@ -78,7 +82,7 @@ func (b *oldBroker) renameAccount(from, to string) {
 }
 
 func (b *oldBroker) create(name, role string, subjects ...string) jetstream.Stream {
-	cfg := jetstream.StreamConfig{Name: name, Subjects: subjects, Metadata: map[string]string{jsapi.MetaRole: role, streams.EpochsKey: "1:0:1", streams.EscapedKey: "2-2"}}
+	cfg := jetstream.StreamConfig{Name: name, Subjects: subjects, Metadata: map[string]string{jsapi.MetaRole: role, logdef.EpochsKey: "1:0:1", logdef.EscapedKey: "2-2"}}
 	return must.Get(b.js.CreateStream(b.t.Context(), cfg))(b.t)
 }
 
@@ -98,6 +102,15 @@ func (h soloHost) Start(context.Context) (*logstore.Store, error) { return h.sto
 func (h soloHost) Join(ctx context.Context) error                 { return h.store.Start(ctx) }
 func (h soloHost) Stop() error                                    { return h.store.Stop() }
 
+var errHost = errors.New("the host has failed")
+
+// failingHost starts nothing.
+type failingHost struct{ Host }
+
+func (*failingHost) Start(context.Context) (*logstore.Store, error)       { return nil, errHost }
+func (*failingHost) Restart(context.Context, bool) (*jsapi.Client, error) { return nil, errHost }
+func (*failingHost) Stop() error                                          { return nil }
+
 type noProducers struct{ logstore.Producers }
 
 func newStore(data string) *logstore.Store {
@@ -116,7 +129,7 @@ func (b *oldBroker) convert(cfg Config) error {
 	}
 	cfg.Data = b.data
 	cfg.Broker = "us-east-1"
-	cfg.Log = discard
+	cfg.Log = cmp.Or(cfg.Log, discard)
 	return Convert(b.t.Context(), cfg, soloHost{store: newStore(b.data)})
 }
 
@@ -124,7 +137,7 @@ func (b *oldBroker) convert(cfg Config) error {
 func (b *oldBroker) converted(cfg Config) *logstore.Store {
 	must.NoError(b.t, b.convert(cfg))
 	must.NoError(b.t, RemoveFiles(b.data))
-	if must.Get(Pending(b.data))(b.t) || len(oldStreams(b.data)) > 0 || !datadir.HasStreams(b.data) {
+	if must.Get(Pending(b.data))(b.t) || len(must.Get(oldStreams(b.data))(b.t)) > 0 || !datadir.HasStreams(b.data) {
 		b.t.Error("the directory still has old streams, or none for which 0.5.0 would check its topology")
 	}
 	store := newStore(b.data)
@@ -157,12 +170,12 @@ func TestConversionKeepsLogsSealsAndJournals(t *testing.T) {
 	go fmt.Fprintf(conn, "CONNECT {\"headers\":true}\r\nHPUB orders.b %d %d\r\n%s%s\r\n", len(header), len(header)+len(restored.Data), header, restored.Data)
 	go io.Copy(io.Discard, conn)
 	must.WaitFor(t, time.Minute, "the escaped entry", func() bool { return must.Get(b.orders.Info(ctx))(t).State.LastSeq == 2 })
-	b.publish(storage.Filler(orders), "")
+	b.publish(logstore.FillerPrefix+orders.Queue.Label(), "")
 	b.publish("orders.c", "fourth", "deleted")
 	must.NoError(t, b.orders.DeleteMsg(ctx, 5))
 	seal := geo.Seal{Block: 7, Digest: [16]byte{1}}
-	b.create(storage.SealStream(orders), "seals", "geomq.seal.*")
-	b.publish(storage.SealSubject("", seal.Block), string(storage.EncodeSeal(seal)))
+	b.create(logstore.SealStream(orders), "seals", "geomq.seal.*")
+	b.publish(logstore.SealSubject(seal.Block), string(logstore.EncodeSeal(seal)))
 	journal := b.create("GEOMQ-QUEUES", "journal", "geomq.j.*")
 	for _, key := range []string{"a", "b", "c"} {
 		b.publish("geomq.j."+key, key)
@@ -179,7 +192,7 @@ func TestConversionKeepsLogsSealsAndJournals(t *testing.T) {
 		t.Errorf("the restored entry is not canonical: %+v", e)
 	}
 	info := must.Get(store.Info(ctx, orders))(t)
-	if !info.Created.Equal(b.orders.CachedInfo().Created) || info.Config.Metadata[streams.EscapedKey] != "2-2" || info.Config.Metadata[streams.DoubtKey] != "" {
+	if !info.Created.Equal(b.orders.CachedInfo().Created) || info.Config.Metadata[logdef.EscapedKey] != "2-2" || info.Config.Metadata[logdef.DoubtKey] != "" {
 		t.Errorf("the log was created at %s, and has the metadata %v", info.Created, info.Config.Metadata)
 	}
 	if seals := must.Get(store.Seals(orders).Seals(ctx, 0, 100))(t); len(seals) != 1 || seals[0].Digest != seal.Digest {
@@ -213,7 +226,7 @@ func TestDamageStaysDamage(t *testing.T) {
 	if got, want := describe(t, store), "2=<2> 4=<4> damage:1 damage:3"; got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
-	if doubt := must.Get(store.Info(t.Context(), orders))(t).Config.Metadata[streams.DoubtKey]; doubt == "" || !slices.Equal(lost, []geo.CommitLog{orders}) {
+	if doubt := must.Get(store.Info(t.Context(), orders))(t).Config.Metadata[logdef.DoubtKey]; doubt == "" || !slices.Equal(lost, []geo.CommitLog{orders}) {
 		t.Errorf("offset 5 could be reused: the log's doubt is %q, and %v were reported", doubt, lost)
 	}
 }
@@ -291,12 +304,13 @@ func TestConsumersBecomeCursors(t *testing.T) {
 		must.NoError(t, earlier.Import(created, server.SnapshotConsumerState{ConsumerConfig: cfg, ConsumerState: &server.ConsumerState{Delivered: server.SequencePair{Consumer: 5, Stream: 5}}}))
 	}
 	b.create(jsapi.CursorsStream, "journal", cursorsPrefix+"*")
-	b.publish(cursorsPrefix+orders.Stream(), string(statelog.Snapshot(earlier.Encode(created))))
+	header := append([]byte{cursorVersion, beginsSnapshot | endsBatch}, make([]byte, cursorHeader-2)...)
+	b.publish(cursorsPrefix+orders.Stream(), string(append(header, earlier.Encode(created)...)))
 	b.stop()
 	must.NoError(t, os.WriteFile(filepath.Join(datadir.Stream(b.data, orders.Stream()), "obs", "torn", "o.dat"), []byte("\x16\x02\x05"), 0o600))
 
 	store := b.converted(Config{})
-	_, batches, err := statelog.Open(ctx, statelog.Config{Stream: store.StateLog(orders), Exclusive: true})
+	batches, err := store.Cursors(orders).Load(ctx)
 	must.NoError(t, err)
 	stored := must.Get(cursors.DecodeStored(must.Get(store.Info(ctx, orders))(t).Created, batches))(t)
 	for name, want := range map[string]string{"GROUP": "3 1x1 3x2 paused", "own": "3 1x1 3x2", "torn": "0", "new": "6", "cursor": "5"} {
@@ -320,6 +334,104 @@ func TestConsumersBecomeCursors(t *testing.T) {
 	}
 }
 
+// addPatch stores a patch for the first block of ORDERS, as 0.5.0 did.
+func (b *oldBroker) addPatch(drop geo.Offset, entries ...entry.Entry) {
+	fields := [][]byte{fmt.Appendf(nil, `{"version":1,"block":0,"part":0,"of":1,"drop":[%d]}`, drop)}
+	for _, e := range entries {
+		var packer mirror.Packer
+		packer.Add(&e)
+		fields = append(fields, mirror.Encode(nil, packer.Pack(mirror.Zstd)))
+	}
+	var part []byte
+	for _, field := range fields {
+		part = append(binary.AppendUvarint(part, uint64(len(field))), field...)
+	}
+	b.create(patches.Stream, "journal", "geomq.j.*")
+	b.publish("geomq.j.ORDERS%40us-east%2F0%2Fa-1%2F0", string(part))
+	b.publish("geomq.j.ORDERS%40us-east%2F0", `{"id":"a-1","parts":1}`)
+	b.publish("geomq.j.ORDERS%40us-east%2F1", `{"id":"its-part-is-lost","parts":1}`)
+	b.publish("geomq.j.GONE%40us-east%2F0", `{"id":"empty","parts":0}`)
+}
+
+func TestPatchesCorrectTheirLog(t *testing.T) {
+	b := newOldBroker(t)
+	b.publish("orders.a", "1", "2", "<unreadable>", "altered", "surplus", "6")
+	patched := func(offset geo.Offset) entry.Entry {
+		return entry.Entry{Offset: offset, Time: 42, Subject: []byte("orders.a"), Body: []byte("patched")}
+	}
+	b.addPatch(5, patched(3), patched(4), patched(9))
+	b.stop()
+	path := filepath.Join(datadir.Stream(b.data, orders.Stream()), "msgs", "1.blk")
+	must.NoError(t, os.WriteFile(path, bytes.Replace(must.Get(os.ReadFile(path))(t), []byte("<un"), []byte("..."), 1), 0o600))
+
+	store := b.converted(Config{})
+	if got, want := describe(t, store), "1=1 2=2 3=patched 4=patched 6=6 hole:5"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if slices.Contains(store.Streams(), patches.Stream) {
+		t.Error("the patches have become a journal")
+	}
+}
+
+func TestViewThatWasNotSyncedIsUnclean(t *testing.T) {
+	b := newOldBroker(t)
+	view := must.Get(geo.ParseLogOrView("ORDERS@all"))(t)
+	b.create(view.Stream(), "replica", "view")
+	b.stop()
+	store := b.converted(Config{Conversion: Conversion{TailSafe: func(string) bool { return false }}})
+	must.Get(store.Info(t.Context(), view))(t) // it waits for the shard
+	if !store.Unclean(view) || store.Unclean(orders) {
+		t.Errorf("unclean is %t for the view, and %t for the log, whose checkpoint decides", store.Unclean(view), store.Unclean(orders))
+	}
+}
+
+func TestDefinitionsAreKnownBeforeAndAfterTheConversion(t *testing.T) {
+	b := newOldBroker(t)
+	b.stop()
+	check := func(when string) {
+		if got := must.Get(Definitions(b.data))(t); len(got) != 1 || got[orders].Subjects[0] != "orders.>" {
+			t.Errorf("%s: the definitions are %v", when, got)
+		}
+	}
+	check("before")
+	must.NoError(t, b.convert(Config{}))
+	check("after")
+}
+
+func TestSmallDiskIsRefusedBeforeAnyLogIsWritten(t *testing.T) {
+	b := newOldBroker(t)
+	random := make([]byte, 512<<10)
+	rand.Read(random)
+	b.publish("orders.a", slices.Repeat([]string{string(random)}, 8)...)
+	b.stop()
+	withFree := func(megabytes int64) Config {
+		return Config{Conversion: Conversion{Free: func() (int64, error) { return reserveBytes + megabytes<<20, nil }}}
+	}
+	err := b.convert(withFree(3))
+	if !errors.Is(err, ErrNoSpace) || !strings.Contains(err.Error(), "about 516 MiB are needed") {
+		t.Errorf("without room for 4 MiB: %v", err)
+	}
+	if logs := must.Get(logstore.Definitions(b.data))(t); len(logs) > 0 {
+		t.Errorf("the refused conversion has written %v", logs)
+	}
+	must.NoError(t, b.convert(withFree(5)))
+}
+
+func TestProgressIsLoggedEveryFewSeconds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var logged strings.Builder
+		m := newMeter(slog.New(slog.NewTextHandler(&logged, nil)), "converting", 1000e6)
+		for range 7 {
+			time.Sleep(time.Second)
+			m.add(50e6)
+		}
+		lines := slices.Collect(strings.Lines(logged.String()))
+		if len(lines) != 2 || !strings.Contains(lines[0], "megabytes=1000") || !strings.Contains(lines[1], "percent=25 megabytes_per_second=50 time_left=15s") {
+			t.Errorf("the log has %q", lines)
+		}
+	})
+}
+
 func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 	type copyOf struct {
 		last, end, messages int
@@ -338,12 +450,12 @@ func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 		{name: "one has lost its tail", copies: []copyOf{{last: 8, end: 9, corruptTail: true}, {last: 9}}, source: "b"},
 		{name: "all have lost their tails", copies: []copyOf{{last: 7, end: 9}, {last: 8}}, source: "b", unclean: true},
 		{name: "the longest is corrupt", copies: []copyOf{{last: 7}, {last: 8, corruptTail: true}}, source: "b", unclean: true},
-		{name: "the Raft logs may have more", copies: []copyOf{{last: 9}, {last: 9}}, unsettled: true, source: "a", unclean: true},
+		{name: "the Raft logs may have more", copies: []copyOf{{last: 9}, {last: 8}}, unsettled: true, source: "a", unclean: true},
 	} {
 		inventories := map[string]*inventory{}
 		for i, of := range c.copies {
 			own := &streamCopy{Name: orders.Stream(), Broker: string(rune('a' + i))}
-			own.Config = streams.OfOrigin(streams.LogConfig{ID: orders, Replicas: 3}, nil)
+			own.Config = logdef.OfOrigin(logdef.LogConfig{ID: orders, Replicas: 3}, nil)
 			own.Contents = filestore.Contents{Offsets: geo.Range{First: 1, Last: geo.Offset(of.last)}, Messages: uint64(of.messages), End: geo.Offset(of.end), CorruptTail: of.corruptTail}
 			if !of.older {
 				own.Created = time.Unix(1, 0)
@@ -351,7 +463,7 @@ func TestPlanChoosesAmongTheCopiesOfACluster(t *testing.T) {
 			inventories[own.Broker] = &inventory{copies: []*streamCopy{own}}
 		}
 		p := must.Get(newPlan(inventories, c.unsettled))(t)
-		image := must.Get(p.logImage(orders.Stream()))(t)
+		image := must.Get(p.logImage(orders.Stream(), false))(t)
 		if source := p.copies[orders.Stream()][0].Broker; source != c.source || image.Unclean != c.unclean {
 			t.Errorf("%s: the source is %s, and unclean is %t", c.name, source, image.Unclean)
 		}
@@ -377,8 +489,17 @@ func BenchmarkConvert(b *testing.B) {
 	natstest.Stop(s)
 	must.NoError(b, os.Rename(filepath.Join(source, "jetstream", server.DEFAULT_GLOBAL_ACCOUNT), filepath.Join(source, "jetstream", datadir.AppAccount)))
 	b.SetBytes(OldBytes(source))
+	began := cpuTime(b)
 	for b.Loop() {
 		must.NoError(b, os.RemoveAll(logstore.Dir(source)))
 		must.NoError(b, Convert(b.Context(), Config{Data: source, Broker: "us-east-1", Conversion: Conversion{Log: discard}}, soloHost{store: newStore(source)}))
 	}
+	megabytes := float64(b.N) * float64(OldBytes(source)) / 1e6
+	b.ReportMetric(1000*(cpuTime(b)-began).Seconds()/megabytes, "cpu-ms/MB")
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	must.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }

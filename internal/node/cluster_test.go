@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/cluster"
 	"geomq/configs"
 	"geomq/geo"
@@ -63,7 +62,7 @@ func (w *deployment) leader(at geo.Region) (leader geo.Region) {
 	return leader
 }
 
-// JetStream has no conditional update, so a former leader's late update can revoke the allowance of the control log's
+// A former leader's late update can revoke the allowance of the control log's
 // writers and leave the fence in place.
 func TestControlLogLeaderRestoresRevokedAllowance(t *testing.T) {
 	parallel.Long(t)
@@ -182,7 +181,7 @@ func TestLogsOfSeveralBrokers(t *testing.T) {
 	checkControlLogCopies(t, w, brokers)
 }
 
-// checkFollowerCheckpoints checks that followers keep their checkpoints ahead of the log, without polling JetStream
+// checkFollowerCheckpoints checks that followers keep their checkpoints ahead of the log, without polling the broker
 // while idle.
 func checkFollowerCheckpoints(t *testing.T, w *deployment, brokers []geo.Region) {
 	t.Helper()
@@ -316,9 +315,6 @@ func checkControlLogCopies(t *testing.T, w *deployment, brokers []geo.Region) {
 	before, err := log.Extent(t.Context())
 	if err != nil {
 		t.Fatal(err)
-	}
-	if !broker.UsesEngine { // it keeps control logs on every broker
-		w.dropCopies(brokers[0], control)
 	}
 	w.nodes["eu-west"].Event(testRecord("while it is copied", "while it is copied"))
 	w.awaitEvent(brokers[0], "eu-west", "while it is copied")

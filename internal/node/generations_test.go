@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -73,7 +74,7 @@ func TestQueueCountChangePreservesKeyOrder(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if takes := s.CachedInfo().Config.Subjects[0] == "orders.>"; takes != open {
+		if takes := slices.Contains(s.CachedInfo().Config.Subjects, "orders.>"); takes != open {
 			t.Errorf("%s accepts %v", stream, s.CachedInfo().Config.Subjects)
 		}
 	}

@@ -5,39 +5,57 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/sys"
 )
 
-// In a region of several nodes, opening a log or reloading a file only ever makes its stream keep more. The stream's leader applies
+// In a region of several nodes, opening a log or reloading a file only ever makes the log keep more. The log's leader applies
 // the changes that delete data, once the nodes have compared their files (see settings.Agreement).
 
 const (
 	// agreementPollInterval is how often a leader checks whether it may apply a log's settings.
 	agreementPollInterval = 500 * time.Millisecond
-	// limitsInterval is how often it compares them with the stream's, which another broker may have raised.
+	// limitsInterval is how often it compares them with the log's, which another broker may have raised.
 	limitsInterval = 10 * time.Second
 	// slaveAgreementTimeout limits how long a slave waits for the other nodes' settings before it copies a log.
 	slaveAgreementTimeout = 3 * time.Second
+	// expiryDelay limits how long a node waits for them after its start, before the entries of its single copies expire.
+	expiryDelay = time.Minute
 )
 
 const limitsTask = "apply the retention and topics of a log"
 
-// keep returns what protects the log's stream from this node's file, or nil if no other file applies to it.
-func (w *worker) keep(log *configs.Log) *streams.Keep {
+// maxAge implements broker.Config.MaxAge. A node that was down while the retention was raised starts with the old limit. If it applied
+// that before it has learned and stored the new one, all replicas would follow as soon as its copy is the origin's.
+func (n *Node) maxAge(id geo.CommitLog, stored time.Duration) time.Duration {
+	agreed := n.shared.Configured.MayDelete(id.Log)
+	log, known := n.shared.Configured.Named(id.Log)
+	opened := n.opened.Load()
+	isStarting := opened == nil || time.Since(*opened) < expiryDelay
+	switch {
+	case !known || id.Origin != n.cfg.Region:
+		return stored
+	case !agreed && isStarting:
+		return 0
+	}
+	return geo.HigherLimit(stored, log.Retention.MaxAge)
+}
+
+// keep returns what protects the log from this node's file, or nil if no other file applies to it.
+func (w *worker) keep(log *configs.Log) *logdef.Keep {
 	if w.shared.Role.Alone() || w.ID.Control() || log.Home != "" {
 		return nil
 	}
-	keep := &streams.Keep{Taken: w.shared.Settings.Current().TopicsExcept(log.Name)}
+	keep := &logdef.Keep{Taken: w.shared.Settings.Current().TopicsExcept(log.Name)}
 	if log.Copies > 0 { // otherwise they follow broker.brokers, which package topology checks
 		keep.Copies = w.shared.Config.Broker.Copies()
 	}
 	return keep
 }
 
-// followLimits applies the agreed settings to a stream of this region that this node leads, until ctx is cancelled.
+// followLimits applies the agreed settings to a log of this region that this node leads, until ctx is cancelled.
 func (w *worker) followLimits(ctx context.Context) {
 	if w.keep(w.Current()) == nil {
 		return
@@ -71,7 +89,7 @@ func (w *worker) applyLimits(ctx context.Context) error {
 	return w.updateStream(ctx, cfg)
 }
 
-// prepareCopy raises the limits of a slave's stream. They may date from before a change that this node has missed, and would
+// prepareCopy raises the limits of a slave's copy. They may date from before a change that this node has missed, and would
 // remove the entries that it is about to copy.
 func (w *worker) prepareCopy(ctx context.Context) {
 	if w.keep(w.Current()) == nil {
@@ -88,8 +106,8 @@ func (w *worker) prepareCopy(ctx context.Context) {
 	w.Task(limitsTask).Report(ctx, err) // followLimits retries
 }
 
-// updateStream applies cfg to the log's existing stream.
-func (w *worker) updateStream(ctx context.Context, cfg streams.LogConfig) error {
+// updateStream applies cfg to the existing log.
+func (w *worker) updateStream(ctx context.Context, cfg logdef.LogConfig) error {
 	cfg.Guarded = cfg.Guarded || cfg.Fenced
 	cfg.Fenced = false // a master's open log must stay open
 	_, err := w.shared.Broker.OpenOrigin(ctx, cfg)

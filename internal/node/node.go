@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/google/uuid"
@@ -64,9 +65,12 @@ type Node struct {
 	planner    *planner
 	catalog    *catalog
 
+	// opened is when open returned, or nil. A conversion can precede that by hours.
+	opened atomic.Pointer[time.Time]
+
 	// open creates these.
 	integrity *integrity.Checker
-	parts     *integrity.Parts // nil unless broker.UsesEngine
+	parts     *integrity.Parts
 	endpoints endpoints
 	responder *responder
 
@@ -242,6 +246,7 @@ func (n *Node) Run(ctx context.Context) error {
 		return errors.Join(err, n.close())
 	}
 	n.components.ready.Store(true)
+	n.opened.Store(new(time.Now()))
 	n.shared.Records.Added = n.events.LedgerAdded
 	n.events.Started(n.opts.Version, n.shared.DataDir.Marker.Previous(), sequences.Supported)
 	n.components.queues.AnnounceAll()

@@ -9,10 +9,9 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker"
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
-	"geomq/broker/upgrade"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gateway"
 	"geomq/geo/gossip"
@@ -41,11 +40,10 @@ const leaveTimeout = time.Second
 
 // open starts the broker and the listeners, and creates the components.
 func (n *Node) open(ctx context.Context) error {
-	// First, so that the broker does not lead streams while the node waits for DNS.
+	// First, so that the broker does not lead logs while the node waits for DNS.
 	advertised, err := gossip.AwaitAddress(ctx, n.opts.Resolver, n.cfg.Advertise.Gossip, n.log)
-	var unloaded recovery.Unloaded
 	if err == nil {
-		unloaded, err = n.prepareDataDir()
+		err = n.prepareDataDir()
 	}
 	setAside := logstore.SetAside(n.cfg.Data)
 	var blocked []geo.Topic
@@ -57,7 +55,7 @@ func (n *Node) open(ctx context.Context) error {
 		err = n.recoverParts(ctx, setAside)
 	}
 	if err == nil {
-		err = n.openComponents(ctx, unloaded, blocked)
+		err = n.openComponents(ctx, blocked)
 	}
 	if err == nil {
 		err = n.openEndpoints(advertised)
@@ -70,18 +68,17 @@ func (n *Node) open(ctx context.Context) error {
 }
 
 // prepareDataDir opens and repairs the data directory.
-func (n *Node) prepareDataDir() (unloaded recovery.Unloaded, err error) {
+func (n *Node) prepareDataDir() (err error) {
 	if err = topology.Check(n.config()); err != nil {
-		return unloaded, err
+		return err
+	}
+	if err = logstore.MakeRoom(n.cfg.Data); err != nil {
+		return err
 	}
 	if n.shared.DataDir, err = n.openDataDir(); err != nil {
-		return unloaded, err
+		return err
 	}
-	if err = n.repairFiles(); err != nil {
-		return unloaded, err
-	}
-	dir := n.shared.DataDir
-	return recovery.RepairStreams(n.cfg.Data, dir.UncleanReason(), dir.KilledIn(), n.cfg.Broker.Clustered(), n.log)
+	return n.repairFiles()
 }
 
 // openStore starts the broker. It returns the topics of retired logs, on which publishes are blocked.
@@ -104,6 +101,8 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg := brokerConfig(n.cfg, storageSecret, keys, n.credentials.Identity, shut, n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
 	cfg.SyncAlways = n.shared.Configured.SomeFlushed()
+	cfg.SyncStreams = n.cfg.Own.Flush == configs.FlushSync
+	cfg.SkipElection = true
 	cfg.Groups = assigned
 	cfg.Memory = n.shared.Memory.Budget
 	n.linkSockets.WantsBBR = n.wantsBBR
@@ -112,7 +111,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	}
 	cfg.Permit = func() error { return n.shared.Role.Permit() }
 	if n.cfg.Broker.Elects() {
-		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) (bool, <-chan struct{}) {
+		cfg.Reserved = func(id geo.CommitLog, next geo.Offset) bool {
 			return c.master.Reserved(id, next)
 		}
 	} else { // a slave opens no log, and would never release them
@@ -122,18 +121,15 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Protected, cfg.IsGroup = n.metadata.groupNames(), n.metadata.isGroup
 	cfg.Catalog = n.catalog
 	cfg.Lazy = func(id geo.CommitLog) bool { return !n.shared.Configured.Flushes(id) }
-	cfg.Boot, cfg.Compressed = n.shared.DataDir.Marker.CacheID(), n.shared.Configured.Compressed
+	cfg.Compressed = n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
+	cfg.MaxAge = n.maxAge
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
-	cfg.Conversion = upgrade.Conversion{
-		StoppedCleanly: n.shared.DataDir.Marker.Previous().Clean, Prepare: func() error { return topology.Save(n.config()) }, Log: n.log,
-	}
-	cfg.RepairsInPlace = !n.cfg.Broker.RebuildWholeLogs
-	cfg.HasStandbys = n.cfg.Broker.Elects()
+	cfg.Conversion = n.conversion()
 	cfg.PublishLatency = n.latency.Observer
 	cfg.Confirmer = c.confirmer
 	if n.cfg.Broker.Clustered() && n.shared.DataDir.Marker.NeedsRejoin() {
-		recovery.ConfigureUncleanBroker(&cfg, n.cfg.Logs, n.shared.DataDir)
+		cfg.Copied = n.shared.DataDir.Marker.Copied()
 	}
 	if n.shared.Broker, err = openBroker(ctx, cfg); err != nil {
 		return nil, errors.Join(err, n.recordSyncFailure(err))
@@ -163,19 +159,18 @@ func (n *Node) openDataDir() (*checkpoint.DataDir, error) {
 	if err == nil {
 		err = losses.MarkClientStreams(dir.Marker)
 	}
-	if err != nil || !dir.Marker.Previous().Killed() || !n.shared.Configured.SomeFlushed() {
+	if err != nil || !dir.Marker.Previous().Killed() || n.cfg.Own.Flush != configs.FlushSync {
 		return dir, err
 	}
 	return dir, checkpoint.ResyncTails(n.cfg.Data)
 }
 
-// repairFiles repairs the damaged files other than those of ordinary logs. Its event is written once the control log is open.
+// repairFiles repairs the damaged files outside the directory store. Its event is written once the control log is open.
 func (n *Node) repairFiles() error {
 	n.integrity = integrity.New(integrity.Config{
-		Data: n.cfg.Data, Region: n.cfg.Region, Marker: n.shared.DataDir.Marker, Log: n.log,
-		Clustered:  n.cfg.Broker.Clustered(),
-		Replicated: func() bool { return len(n.config().Regions) > 1 || n.cfg.Broker.Elects() },
-		Writable:   func() bool { return n.shared.Broker.Engine().Failing() == nil },
+		Data: n.cfg.Data, Marker: n.shared.DataDir.Marker, Log: n.log,
+		Clustered: n.cfg.Broker.Clustered(),
+		Writable:  func() bool { return n.shared.Broker.Engine().Failing() == nil },
 	})
 	findings, err := n.integrity.Repair()
 	if len(findings) > 0 {
@@ -186,9 +181,6 @@ func (n *Node) repairFiles() error {
 
 // recoverParts recovers damaged seals and journals. setAside has what the storage engine had set aside before this start.
 func (n *Node) recoverParts(ctx context.Context, setAside []string) error {
-	if !broker.UsesEngine {
-		return nil
-	}
 	n.parts = integrity.NewParts(integrity.PartsConfig{
 		Data: n.cfg.Data, Region: n.cfg.Region, Logs: n.shared.Store, Marker: n.shared.DataDir.Marker, Limiter: n.scrubLimiter,
 		SetAside: setAside, Events: n.events, Log: n.log,
@@ -198,7 +190,7 @@ func (n *Node) recoverParts(ctx context.Context, setAside []string) error {
 
 // openComponents creates the components and the worker of each log. The order matters: a component must be created
 // after its dependencies, except for those that closeCycles sets.
-func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, blocked []geo.Topic) (err error) {
+func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err error) {
 	c := n.components
 	c.balancer = placement.NewBalancer(placement.BalancerDeps{Shared: &n.shared, Clients: &n.clients, Decisions: &n.metadata.decisions})
 	c.duplicates = recovery.NewDuplicateGuard(&n.shared)
@@ -220,10 +212,10 @@ func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, b
 	c.buckets = n.newBuckets()
 	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.metadata.decisions})
 	c.links = &linkFactory{shared: &n.shared, tuning: tuning, groups: c.groups, master: c.master}
-	c.recovery = n.newRecovery(unloaded, tuning)
+	c.recovery = n.newRecovery(tuning)
 	c.replicas = n.newReplicas(tuning)
 	c.retired = n.newRetired(blocked)
-	c.views = view.New(view.Deps{Shared: &n.shared, ScrubLimiter: n.scrubLimiter, NewLog: n.planner.newLog})
+	c.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.planner.newLog})
 	c.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{n.workers, n.planner}})
 	c.broadcast = broadcast.New(&n.shared)
 	n.closeCycles()
@@ -242,8 +234,8 @@ func (n *Node) openComponents(ctx context.Context, unloaded recovery.Unloaded, b
 // closeCycles sets the dependencies on components that are created after their users.
 func (n *Node) closeCycles() {
 	c := n.components
-	n.shared.Store.Placement, n.shared.Store.Recovery = c.queues, c.recovery
-	c.balancer.Readiness, c.recovery.Blocks = c.status, c.replicas
+	n.shared.Store.Placement = c.queues
+	c.balancer.Readiness, c.recovery.Repairer = c.status, c.replicas
 	c.status.Controller = c.failover
 	n.shared.Features.Features = c.features(n.shared.Peers, n.users)
 	c.definitions.Features = n.shared.Features.Features
@@ -279,6 +271,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 	if n.endpoints.gateway != nil {
 		adminConfig.Gateway = n.endpoints.gateway.Status
 	}
+	n.endpoints.starting.Close()
 	if n.endpoints.admin, err = apiserver.New(adminConfig); err != nil {
 		return err
 	}
@@ -307,6 +300,7 @@ func (n *Node) openEndpoints(advertised netip.Addr) (err error) {
 
 // endpoints holds a node's listeners other than those of its broker and gossip. One that is not configured, or not open yet, is nil.
 type endpoints struct {
+	starting startupProbes
 	admin    *apiserver.Server
 	monitor  *apiserver.Server // serves NATS monitoring
 	gateway  *gateway.Gateway
@@ -314,6 +308,7 @@ type endpoints struct {
 }
 
 func (e *endpoints) close() error {
+	e.starting.Close()
 	var errs []error
 	if e.admin != nil {
 		errs = append(errs, e.admin.Close())

@@ -1,19 +1,15 @@
 package node_test
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
@@ -307,19 +303,12 @@ func TestRepairWhileOriginIsDown(t *testing.T) {
 // Unreadable entries are counted separately from those that move to the ledger.
 func TestRepairCountsUnreadableEntries(t *testing.T) {
 	t.Parallel()
-	w := newDeployment(t, wholeLogs, "us-east", "eu-west") // otherwise the entry is repaired once the dry run has read it
+	w := newDeployment(t, nil, "us-east", "eu-west")
 	w.publish(w.client("us-east"), 900)
 	w.holds("eu-west", "ORDERS@us-east", 900)
 	w.forgeConflict("eu-west")
-	unreadable := "800"
-	if broker.UsesEngine { // an entry after the conflict is not repaired
-		unreadable = "701"
-		w.damage(orders, one(701), "eu-west")
-	} else {
-		w.stop("eu-west")
-		w.corrupt("eu-west", "message 799")
-		w.up("eu-west")
-	}
+	const unreadable = "701" // an entry after the conflict is not repaired
+	w.damage(orders, one(701), "eu-west")
 	eu, ctx := w.nodes["eu-west"].Backend(), t.Context()
 	op := api.RepairRequest{Log: orders.Stream(), Region: "eu-west", DryRun: true}
 	for _, op.DryRun = range []bool{true, false} {
@@ -330,19 +319,4 @@ func TestRepairCountsUnreadableEntries(t *testing.T) {
 		}
 	}
 	w.wantOffsets(w.awaitEqual("us-east", "eu-west"), upTo(900))
-}
-
-// corrupt flips a bit in the first block of a region's replica.
-func (w *deployment) corrupt(region geo.Region, body string) {
-	w.t.Helper()
-	path := filepath.Join(w.cfgs[region].Data, "jetstream", "APP", "streams", orders.Stream(), "msgs", "1.blk")
-	block, err := os.ReadFile(path)
-	at := bytes.Index(block, []byte(body))
-	if err != nil || at < 0 {
-		w.t.Fatalf("%s holds no %q: %v", path, body, err)
-	}
-	block[at] ^= 1
-	if err := os.WriteFile(path, block, 0o600); err != nil {
-		w.t.Fatal(err)
-	}
 }

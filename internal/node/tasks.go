@@ -101,9 +101,7 @@ func (n *Node) startWork(g *taskGroup) {
 	g.start(c.broadcast.Run)
 	g.start(c.leafs.Run)
 	g.start(func(ctx context.Context) { n.integrity.Run(ctx, n.restart.Request) })
-	if n.parts != nil {
-		g.start(func(ctx context.Context) { n.parts.Run(ctx, n.restart.Request) })
-	}
+	g.start(func(ctx context.Context) { n.parts.Run(ctx, n.restart.Request) })
 	g.start(reloads.follow)
 	g.start(n.agreement.Run)
 }
@@ -117,7 +115,7 @@ func (n *Node) newSupervisor() *supervisor {
 	c := n.components
 	return &supervisor{
 		shared: &n.shared, workers: n.workers, events: n.events, restart: &n.restart,
-		duplicates: c.duplicates, placement: c.placement, balancer: c.balancer,
+		duplicates: c.duplicates,
 		tasks: []func(context.Context){
 			n.shared.Role.Run,
 			n.followControlLogs,
@@ -129,7 +127,7 @@ func (n *Node) newSupervisor() *supervisor {
 			c.recovery.SyncFences,
 			c.queues.WatchBrokers,
 			c.replicas.ReportEvents,
-			c.replicas.WatchBlocks,
+			c.replicas.WatchDamage,
 			c.groups.Run,
 			c.groups.Tombstones.Run,
 			c.groups.RecordCopyWindows,

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/admin/api"
@@ -24,7 +24,7 @@ import (
 )
 
 // worker handles one CommitLog. At the origin it recovers and seals the log, and elsewhere it replicates it. In a
-// cluster, it is active only on the leader of the log's stream.
+// cluster, it is active only on the log's leader.
 type worker struct {
 	*logs.Log
 	shared     *service.Shared
@@ -49,8 +49,6 @@ func (w *worker) Problem() string {
 		return fmt.Sprintf("its only copy is on broker %s, which is down: restart that broker", now.DownBroker)
 	case now.Err != nil:
 		return now.Err.Error()
-	case w.copy.RepairStatus() != "":
-		return w.copy.RepairStatus()
 	case now.Recovery != nil && now.Recovery.Text != "":
 		return now.Recovery.Text
 	case now.Fenced != "":
@@ -105,8 +103,8 @@ func (w *worker) serve(ctx context.Context) {
 	}
 }
 
-// originConfig returns the desired configuration of the log's stream.
-func (w *worker) originConfig() streams.LogConfig {
+// originConfig returns the desired configuration of the log.
+func (w *worker) originConfig() logdef.LogConfig {
 	// Other brokers assume that an unfenced log has been recovered.
 	sharedDataLog := w.shared.Role.SharesStreams() && !w.ID.Control()
 	// At the start, the topics of all logs are blocked until their recovery. Those of a log that a reload has added are not.
@@ -124,7 +122,7 @@ func (w *worker) originConfig() streams.LogConfig {
 	if deadletters.IsLog(&w.Config) {
 		largest = int32(min(deadletters.Largest(w.shared.Config), 1<<30))
 	}
-	return streams.LogConfig{
+	return logdef.LogConfig{
 		ID: w.ID, MaxMsgSize: largest, Topics: limits.Topics, Spread: w.queue.Spread(), Guarded: guarded,
 		Replicas: w.shared.Configured.CopiesOf(limits), Keep: w.keep(&limits),
 		MaxAge: limits.Retention.MaxAge, MaxBytes: int64(limits.Retention.MaxBytes), MaxEntries: limits.Retention.MaxEntries,
@@ -200,13 +198,8 @@ func (w *worker) work(ctx context.Context) {
 	wg.Go(func() { w.components.confirmations.Lead(ctx, w.Log) })
 	wg.Go(func() { w.components.migration.Work(ctx, w.Log) })
 	wg.Go(func() { w.components.delayed.Work(ctx, w.Log) })
-	if err := w.queue.TakeOver(ctx); err != nil {
+	if err := w.queue.TakeOver(); err != nil {
 		w.Logger.Error("could not take over a queue that was moved here", "error", err)
-	}
-	if w.shared.Role.SharesStreams() { // another broker may have restored entries since this one started
-		if err := w.Stored().RecallIDs(ctx); err != nil && ctx.Err() == nil {
-			w.Logger.Warn("could not load the IDs of restored messages; producer retries may create duplicates", "error", err)
-		}
 	}
 	w.origin.Seal(ctx)
 }

@@ -33,6 +33,8 @@ var layers = []struct{ name, dirs, imports string }{
 
 // exceptions lists the imports that the layers do not allow.
 var exceptions = []string{
+	"broker/store/storetest imports internal/testkit/must",         // only tests use it
+	"broker/upgrade/patches imports mirror",                        // earlier releases stored its frames
 	"internal/node/service/peers imports internal/admin/apiclient", // it connects features to other nodes
 	"internal/node/messaging/rocketmq imports client",              // it is a client of the broker
 }
@@ -43,19 +45,13 @@ const private = "geomq/broker/server/private"
 // privateUsers lists the packages that may import private. Each owns one kind of the server's state, and the other packages go
 // through them.
 var privateUsers = []string{
-	"geomq/broker/server/datadir",      // files of a stopped server
 	"geomq/broker/access",              // the connection of a rejected client
 	"geomq/broker/server/backpressure", // the buffers of connections and queues
-	"geomq/broker/log/blocks",          // block files
-	"geomq/broker/cluster",             // Raft groups
-	"geomq/broker/consume/consumers",   // the names and Raft groups of parts
 	"geomq/broker/consume/cursors",     // the checks of a consumer's settings
-	"geomq/broker/log/jsstore",         // the store from which parts are read
-	"geomq/broker/upgrade",             // the state of old consumers
 	"geomq/broker/server/embedded",     // the server and its accounts
 	"geomq/broker/log/gate",            // subscriptions, while embedded starts the server
+	"geomq/broker/log/snapshot",        // the stores of clients' streams
 	"geomq/broker/server/jsapi",        // local answers to requests of the JetStream API
-	"geomq/broker/log/storage",         // the entries of logs
 }
 
 // foreign lists the layers that may import each third-party library.

@@ -23,7 +23,7 @@ func TestGroupWaitsForCorruptEntry(t *testing.T) {
 func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed bool) {
 	const entries = 200
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Brokers: map[string]int{"us-east": brokers}, Configure: func(c *configs.Config) {
-		c.Logs[0].Compress, c.Scrub.Rate = compressed, 0
+		c.Logs[0].Uncompressed, c.Scrub.Rate = !compressed, 0
 	}})
 	node := r.Nodes(region)[0]
 	h, site := holeHistory(), r.site(t, node)
@@ -38,7 +38,7 @@ func groupReadsCorruptEntry(t *testing.T, region string, brokers int, compressed
 	for _, node := range r.Nodes(region) {
 		shutDown(t, r, node) // empties the server's cache
 		r.Restart(t, node)
-		damageFullBlock(t, r, node, 1, "flipped bit", 3_000_001)
+		damageSpan(t, r, node, 1, "flipped bit")
 	}
 	js, received := connect(t, site.Region), map[uint64]bool{}
 	const ackWait = 5 * time.Second // a fetch may end before its large messages arrive

@@ -19,7 +19,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker"
 	"geomq/broker/server/datadir"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
@@ -35,7 +34,7 @@ const (
 	sizesVariable = "GEOMQ_LOG_SIZES"
 	// scatteredDeletions is the number of entries that are deleted before the log is opened.
 	scatteredDeletions = 100_000
-	// distinctEvents are published repeatedly. They fill more than one block file.
+	// distinctEvents are published repeatedly.
 	distinctEvents = 39_000
 
 	largeOrigin, largeReplica = "us-east", "eu-west"
@@ -206,7 +205,7 @@ func (l *largeLog) verifyQuick() string {
 	return inSeconds(cpu)
 }
 
-// purge restarts the origin first, so that the server has cached no block file.
+// purge restarts the origin first, so that it has cached no chunk.
 func (l *largeLog) purge(subject string) string {
 	l.stop()
 	must.NoError(l, l.launch())
@@ -277,14 +276,8 @@ func bytesRead(t testing.TB, s *site) (read uint64) {
 func (l *largeLog) repairBlock() string {
 	want := l.awaitCopies()
 	l.stop()
-	dir := filepath.Join(datadir.Stream(l.site(largeOrigin).data, stream(largeOrigin)), "msgs")
-	files, err := filepath.Glob(filepath.Join(dir, "*.blk"))
-	must.NoError(l, err)
-	lost := filepath.Join(dir, fmt.Sprintf("%d.blk", len(files)/2))
-	if broker.UsesEngine {
-		chunks := storetest.Chunks(l.site(largeOrigin).data, must.Get(geo.ParseCommitLog(stream(largeOrigin)))(l))
-		lost = chunks[len(chunks)/2].Path
-	}
+	chunks := storetest.Chunks(l.site(largeOrigin).data, must.Get(geo.ParseCommitLog(stream(largeOrigin)))(l))
+	lost := chunks[len(chunks)/2].Path
 	info, err := os.Stat(lost)
 	must.NoError(l, errors.Join(err, os.Remove(lost)))
 	path := l.regions.path(l, largeOrigin, largeReplica).Open(0)
@@ -325,7 +318,7 @@ func BenchmarkCompression(b *testing.B) {
 	events := testkit.Events(b, distinctEvents)
 	measure := func(compressed bool) (rate, disk float64) {
 		l := &largeLog{B: b, size: 400_000, events: events, timeout: time.Minute}
-		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Compress = compressed }})
+		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Uncompressed = !compressed }})
 		began := time.Now()
 		l.publish(l.size, func(n int) string { return fmt.Sprintf("orders.created.%d", n%997) })
 		rate = float64(l.size) / time.Since(began).Seconds()

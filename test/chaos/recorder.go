@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -25,6 +26,12 @@ const (
 	maxSyncCopy = 1 << 20
 )
 
+// isAppendOnly reports whether a file is a WAL file, a segment, the ballast or one of JetStream's block files. Only the end of its data is
+// recorded, but at each sync, however large it is. So no later write counts as synced.
+func isAppendOnly(name string) bool {
+	return name == "ballast" || slices.Contains([]string{".wal", ".log", ".blk"}, filepath.Ext(name))
+}
+
 // recorder keeps the history of a data directory so that PowerCut can roll it back. It records a version of each file and directory
 // at every scan that finds it changed, and at every sync that interceptSyncs reports. A hard link to each file keeps replaced and
 // removed files available with the same inode.
@@ -33,6 +40,7 @@ type recorder struct {
 	shadow string // directory of the hard links, named by inode
 	group  sync.WaitGroup
 	stop   chan struct{}
+	syncs  atomic.Int64 // of all files
 
 	mu     sync.Mutex // guards the fields below, and the inodes. A sync waits for it, so a scan holds it for one inode at a time.
 	root   *inode
@@ -180,7 +188,9 @@ func (r *recorder) track(path, name string, now time.Time) (*inode, error) {
 		return known, nil
 	}
 	r.inodes[n.number] = n
-	n.appendOnly = filepath.Ext(name) == ".blk"
+	name = strings.TrimSuffix(name, ".tmp") // a WAL file is renamed after its first sync
+	n.appendOnly = isAppendOnly(name)
+	n.padded = filepath.Ext(name) == ".wal"
 	return n, ignoreNotExist(r.record(n, now))
 }
 
@@ -219,6 +229,7 @@ func (r *recorder) noteSync(descriptor string, now time.Time) {
 	if r.ended || !isWithin(path, r.data) {
 		return
 	}
+	r.syncs.Add(1)
 	n, err := r.track(descriptor, filepath.Base(path), now)
 	if err != nil {
 		r.fail(err)

@@ -92,6 +92,26 @@ func (r recording) files() string {
 	return strings.Join(files, " ")
 }
 
+// A WAL file is larger than the files whose contents are copied at each sync. What is appended after a sync must be at risk nevertheless.
+func TestPowerCutTruncatesOrTearsUnsyncedTailOfLargeWAL(t *testing.T) {
+	synced, unsynced := strings.Repeat("s", 2*maxSyncCopy), strings.Repeat("u", 16*atomicWrite)
+	truncated := map[bool]bool{}
+	for seed := range uint64(16) {
+		r := newRecording(t, "write 1.wal "+synced)
+		at := time.Now()
+		r.intercept(func() error { return r.script("append 1.wal s; sync 1.wal; append 1.wal " + unsynced) })
+		r.powerCut(seed, time.Now(), at, false)
+		tail, kept := strings.CutPrefix(r.files(), "1.wal=s"+synced)
+		if !kept || tail == unsynced {
+			t.Fatalf("seed %d: the synced bytes are kept: %t, and %d others", seed, kept, len(tail))
+		}
+		truncated[tail == ""] = true
+	}
+	if len(truncated) != 2 {
+		t.Errorf("all seeds have the same outcome; truncated: %v", truncated)
+	}
+}
+
 func TestPowerCutKeepsOnlyWhatWasSynced(t *testing.T) {
 	const streams = "mkdir jetstream/a; mkdir jetstream/b; write jetstream/a/1.blk x"
 	for _, c := range []struct {
@@ -167,8 +187,7 @@ func TestFirstRecordsInADataDirectorySurviveAPowerCut(t *testing.T) {
 		write  func(data, stream string) error
 		exists func(data, stream string) bool
 	}{
-		"removal":       {datadir.NoteRemoval, datadir.Removing},
-		"configuration": {datadir.CopyConfiguration, datadir.HasCopy},
+		"removal": {datadir.NoteRemoval, datadir.Removing},
 	} {
 		r := newRecording(t, "mkdir "+stream+"; write "+stream+`/meta.inf {"name":"S"}`)
 		began := time.Now()
@@ -180,9 +199,9 @@ func TestFirstRecordsInADataDirectorySurviveAPowerCut(t *testing.T) {
 	}
 }
 
-// The WAL overwrites zeros, and calls fdatasync. In the second round, its file is too large to be read at each sync.
+// The WAL overwrites zeros, and calls fdatasync. The unsynced record either fits into those zeros, or extends the file.
 func TestPowerCutUndoesUnsyncedRecordsOfAWAL(t *testing.T) {
-	for _, size := range []int{1000, 2 * maxSyncCopy} {
+	for size, unsynced := range map[int]int{1000: 20_000, 2 * maxSyncCopy: 20_000, 2000: 100_000} {
 		r := newRecording(t, "")
 		options := wal.Options{FS: vfs.OS(r.data), Dir: "wal"}
 		entry := func(index uint64, size int) []*raftpb.Entry {
@@ -194,11 +213,9 @@ func TestPowerCutUndoesUnsyncedRecordsOfAWAL(t *testing.T) {
 			if w, err = wal.Create(options, wal.Position{}, nil); err != nil {
 				return err
 			}
-			return errors.Join(w.Save(nil, entry(1, size)), w.Sync(), w.Save(nil, entry(2, 1000)), w.Sync())
+			return errors.Join(w.Save(nil, entry(1, size)), w.Sync(), w.Save(nil, entry(2, 1000)), w.Sync(), w.Save(nil, entry(3, unsynced)))
 		})
 		defer w.Close()
-		r.scan(time.Now())
-		must.NoError(t, w.Save(nil, entry(3, 20_000)))
 		r.powerCut(1, time.Now(), began, false)
 
 		reopened, recovered, err := wal.Open(options, wal.Position{})

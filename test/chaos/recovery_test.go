@@ -16,12 +16,13 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker"
 	"geomq/broker/log/logstore"
+	"geomq/configs"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
 	"geomq/internal/admin/apiclient"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
 
@@ -32,10 +33,9 @@ func TestOriginRecoversTailFromReplica(t *testing.T) {
 	parallel.Long(t)
 	seed := testkit.Seed(t)
 	rng := rand.New(rand.NewPCG(seed, 0))
-	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true})
+	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, PowerCuts: true, Configure: flushAsync})
 	work := runningGroup(t, r)
 	load := StartWorkload(t, r, 400, seed, "us-east")
-	after(t, maxRollback+time.Second)
 	reached(t, load, "eu-west", "us-east", 100)
 	lost := outageNow()
 	since := powerCutLosingTail(t, r, load, rng, "us-east", "eu-west")
@@ -93,8 +93,8 @@ func TestGroupDefinitionsSurviveAPowerCut(t *testing.T) {
 func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand, origin, replica string) (since time.Time) {
 	t.Helper()
 	measured := time.Now()
-	loseTail := markTail(t, r.site(t, origin), stream(origin))
-	var end uint64 // read after the sizes, so those cover no later offset
+	loseTail := markTail(t, r.site(t, origin))
+	var end uint64 // read after the files, so those cover no later offset
 	testkit.Await(t, time.Minute, func(ctx context.Context) (err error) {
 		end, err = load.end(ctx, origin, origin)
 		return err
@@ -108,41 +108,31 @@ func powerCutLosingTail(t *testing.T, r *Regions, load *Workload, rng *rand.Rand
 	return since
 }
 
-// markTail returns a function that removes, after a power cut, everything that a stream with
-// flush: async stores from now on. PowerCut alone may lose nothing: it picks a random moment, and
-// it keeps whatever the kernel happened to write back. In the storage engine, the broker's other single copies lose their tails too.
-func markTail(t *testing.T, s *site, stream string) (lose func()) {
+// markTail returns a function that removes, after a power cut, everything that a broker stores in the WAL of its single copies from
+// now on. PowerCut alone may lose nothing of a log with flush: async, which is synced within a fraction of a second.
+func markTail(t *testing.T, s *site) (lose func()) {
 	t.Helper()
-	files := filepath.Join(s.data, "jetstream", "APP", "streams", stream, "msgs", "*.blk")
-	if broker.UsesEngine {
-		files = filepath.Join(logstore.Dir(s.data), "local", "wal", "*")
-	}
-	before := fileSizes(t, files)
+	revertMark := saveWALFiles(t, s, "synced") // first, so that it claims no record that is not saved
+	revertRecords := saveWALFiles(t, s, "*.wal")
 	return func() {
-		for path, size := range fileSizes(t, files) {
-			if err := os.Truncate(path, min(size, before[path])); err != nil {
-				t.Fatal(err)
-			}
-		}
+		revertMark()
+		revertRecords()
 	}
 }
 
-// fileSizes returns the sizes of the files that match a pattern, by path.
-func fileSizes(t *testing.T, pattern string) map[string]int64 {
+// saveWALFiles returns a function that reverts the matching files of that WAL to their current contents. It empties newer ones.
+func saveWALFiles(t *testing.T, s *site, pattern string) (revert func()) {
 	t.Helper()
-	paths, err := filepath.Glob(pattern)
-	if err != nil {
-		t.Fatal(err)
+	pattern = filepath.Join(logstore.Dir(s.data), "local", "wal", pattern)
+	saved := map[string][]byte{}
+	for _, path := range must.Get(filepath.Glob(pattern))(t) {
+		saved[path], _ = os.ReadFile(path) // a checkpoint may have removed it
 	}
-	sizes := map[string]int64{}
-	for _, path := range paths {
-		info, err := os.Stat(path)
-		if err != nil {
-			t.Fatal(err)
+	return func() {
+		for _, path := range must.Get(filepath.Glob(pattern))(t) {
+			must.NoError(t, os.WriteFile(path, saved[path], 0o600))
 		}
-		sizes[path] = info.Size()
 	}
-	return sizes
 }
 
 // hammer publishes to a region's log on several connections, without waiting for acknowledgements, until stop is
@@ -254,20 +244,33 @@ func nodeAt(t *testing.T, r *Regions, at string) *apiclient.Client {
 	return c
 }
 
-// All regions lose power. Every message that survives on any disk must be kept. Acknowledged messages on no disk are
-// counted, and their offsets are not reused.
+// All regions lose power. By default, no acknowledged message is lost. With flush: async, every message that survives on any
+// disk must be kept. Acknowledged messages on no disk are counted, and their offsets are not reused.
 func TestPowerCutOfAllMachines(t *testing.T) {
 	t.Parallel()
+	t.Run("default", func(t *testing.T) { allRegionsLosePower(t, false) })
+	t.Run("flush async", func(t *testing.T) { allRegionsLosePower(t, true) })
+}
+
+func allRegionsLosePower(t *testing.T, async bool) {
+	t.Parallel()
 	seed := testkit.Seed(t)
-	r := StartRegions(t, Options{PowerCuts: true, Configure: fastFailback})
+	r := StartRegions(t, Options{PowerCuts: true, Configure: func(c *configs.Config) {
+		fastFailback(c)
+		if async {
+			flushAsync(c)
+		}
+	}})
 	work := runningGroup(t, r)
 	load := StartWorkload(t, r, 400, seed)
 	reached(t, load, "ap-south", "us-east", 300)
 	names := []string{"us-east", "eu-west", "ap-south"}
 	lost := outage{from: r.PowerCut(t, rand.New(rand.NewPCG(seed, 0)), names...)} // group acknowledgements are lost too
 	lost.to = time.Now()
-	for _, name := range names {
-		load.RecordSurvivors(name, r.InspectDisk(t, name, load.Histories))
+	if async {
+		for _, name := range names {
+			load.RecordSurvivors(name, r.InspectDisk(t, name, load.Histories))
+		}
 	}
 	for _, name := range names {
 		r.Launch(t, name)

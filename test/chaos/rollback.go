@@ -74,7 +74,7 @@ func (b *rollback) restoreDir(dir *inode, p place) error {
 		switch {
 		case n.dir != nil:
 			errs = append(errs, os.MkdirAll(child.path, 0o700), b.restoreDir(n, child))
-		case b.strict && n.appendOnly && !child.synced:
+		case b.strict && n.appendOnly && !p.journal.IsZero() && !child.synced:
 			b.unsynced = append(b.unsynced, child.path)
 			errs = append(errs, ignoreNotExist(os.Remove(child.path)))
 		default:
@@ -137,11 +137,31 @@ func (b *rollback) restoreContents(file *inode, at time.Time, inJetStream bool) 
 	if !file.appendOnly {
 		return b.rewrite(file, slices.Concat(was.pages...))
 	}
-	if was.size >= info.Size() {
+	end, current := was.size-was.padding, file.latest()
+	if end >= current.size-current.padding {
 		return nil
 	}
 	b.files++
-	return os.Truncate(file.path, was.size)
+	if !inJetStream && b.rng.IntN(3) == 0 { // the size and some of the sectors have reached the disk
+		return b.tear(file.path, end, info.Size())
+	}
+	return errors.Join(os.Truncate(file.path, end), os.Truncate(file.path, was.size))
+}
+
+// tear clears half of the sectors of a file, as far as they are between two offsets.
+func (b *rollback) tear(path string, from, to int64) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	for from < to && err == nil {
+		end := min(from-from%atomicWrite+atomicWrite, to)
+		if b.rng.IntN(2) == 0 {
+			_, err = file.WriteAt(make([]byte, end-from), from)
+		}
+		from = end
+	}
+	return errors.Join(err, file.Close())
 }
 
 // rewrite gives a file its old size and contents. In half of the files, some overwritten sectors keep their new contents.

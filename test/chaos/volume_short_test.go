@@ -5,9 +5,9 @@ package chaos
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -15,10 +15,12 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/broker/store/storetest"
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/internal/sys"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 func onEachFileSystem(t *testing.T, test func(t *testing.T, kind string)) {
@@ -46,7 +48,7 @@ func startOnVolume(t *testing.T, kind string, configure func(*configs.Config), o
 
 func TestSlowRemountedVolumeReusesNoOffset(t *testing.T) {
 	onEachFileSystem(t, func(t *testing.T, kind string) {
-		r, disk := startOnVolume(t, kind, nil)
+		r, disk := startOnVolume(t, kind, flushAsync)
 		h := holeHistory()
 		fill(t, r, h, 1, 100)
 		runTool(t, "sync", "--file-system", disk.dir)
@@ -59,14 +61,6 @@ func TestSlowRemountedVolumeReusesNoOffset(t *testing.T) {
 			t.Fatalf("I4: offset %d was acknowledged again", offset)
 		}
 		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east .*mounted again.*upper bound")
-
-		// A report that has not survived is made again.
-		shutDown(t, r, "us-east")
-		if err := os.RemoveAll(filepath.Join(filepath.Dir(streamDir(t, r, "us-east")), "GEOMQ@us-east")); err != nil {
-			t.Fatal(err)
-		}
-		r.Restart(t, "us-east")
-		recorded(t, r, "us-east", control.LogEpoch, "ORDERS@us-east began epoch 2")
 	})
 }
 
@@ -127,17 +121,18 @@ func TestSlowRetryAfterFailedSyncIsOnDisk(t *testing.T) {
 }
 
 func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
-	r, disk := startOnVolume(t, kind, flushSync)
+	r, disk := startOnVolume(t, kind, nil)
 	fill(t, r, holeHistory(), 1, 20)
 	js := connect(t, r.site(t, "us-east").Region)
-	body := bytes.Repeat([]byte("retried "), 50_000)
+	body := make([]byte, 4*largeBody)
+	rand.Read(body) // incompressible, so that the WAL needs new blocks
 	extend := disk.exhaustPool(t)
 	if _, err := js.PublishAsync("orders.created.1", body, jetstream.WithMsgID("retried")); err != nil {
 		t.Fatal(err)
 	}
-	awaitLogged(t, r, "us-east", "Critical write error: sync")
+	awaitLogged(t, r, "us-east", "a shard has failed")
 	if evicted {
-		sys.Evict(filepath.Join(streamDir(t, r, "us-east"), "msgs", "1.blk"))
+		evictWAL(r.site(t, "us-east"))
 	}
 	if killed {
 		r.Kill(t, "us-east")
@@ -173,50 +168,62 @@ func retryAfterFailedSync(t *testing.T, kind string, killed, evicted bool) {
 	}
 }
 
-// Writeback fails in the background, and the node is stopped before it has synced. The acknowledged messages are only in the
-// page cache, from which the next start saves them.
-func TestSlowMessagesSurviveFailedWriteback(t *testing.T) {
-	onEachFileSystem(t, func(t *testing.T, kind string) {
-		r, disk := startOnVolume(t, kind, func(c *configs.Config) { c.Scrub.Rate = 0 })
-		recorded(t, r, "us-east", control.NodeStarted, "started")
-		extend := disk.exhaustPool(t)
-		fillWith(t, r, holeHistory(), 1, 20, largeBody)
-		runTool(t, "mkdir", filepath.Join(disk.dir, "new")) // as the node does at times; it must not shut the file system down
-		if err := exec.Command("sync", "--file-system", disk.dir).Run(); err == nil {
-			t.Fatal("writeback has not failed")
-		}
-		extend()
-		shutDown(t, r, "us-east")
-		r.Restart(t, "us-east")
-		shutDown(t, r, "us-east")
-		disk.remount(t)
-		r.Restart(t, "us-east")
-		if n := countEntries(t, r, "us-east"); n != 20 {
-			t.Errorf("I1: the log has %d messages, not 20", n)
-		}
-	})
+// Writeback fails after a message was acknowledged with flush: async, and the node is killed. The kernel may evict the
+// message meanwhile. Its offset is not used again, and whatever the next start finds in the page cache reaches the disk.
+func TestSlowFailedWritebackReusesNoOffset(t *testing.T) {
+	for name, evicted := range map[string]bool{"cached": false, "evicted": true} {
+		t.Run(name, func(t *testing.T) {
+			onEachFileSystem(t, func(t *testing.T, kind string) { failWriteback(t, kind, evicted) })
+		})
+	}
 }
 
-// corruptOnDevice changes an entry that fill has published on the device, but not in the page cache.
-func (v *volume) corruptOnDevice(t *testing.T, entry int) {
-	t.Helper()
-	runTool(t, "sync", "--file-system", v.dir)
-	content, err := os.ReadFile(v.image)
-	if err != nil {
-		t.Fatal(err)
+func failWriteback(t *testing.T, kind string, evicted bool) {
+	r, disk := startOnVolume(t, kind, flushAsync)
+	h := holeHistory()
+	fill(t, r, h, 1, 20)
+	recorded(t, r, "us-east", control.NodeStarted, "started")
+	extend := disk.exhaustPool(t)
+	fillWith(t, r, h, 21, 21, 4*largeBody)
+	awaitLogged(t, r, "us-east", "a shard has failed")
+	r.Kill(t, "us-east")
+	if evicted {
+		evictWAL(r.site(t, "us-east"))
 	}
-	at := bytes.Index(content, fmt.Appendf(nil, holeKey+"\r\n", entry))
+	extend()
+	r.Restart(t, "us-east")
+	if offset := nextOffset(t, r); offset <= 21 {
+		t.Fatalf("I4: offset %d was acknowledged again", offset)
+	}
+	stored := countEntries(t, r, "us-east")
+	shutDown(t, r, "us-east")
+	disk.remount(t)
+	r.Restart(t, "us-east")
+	if n := countEntries(t, r, "us-east"); n != stored || n < 21 {
+		t.Errorf("I1: the log had %d messages, but its disk has %d", stored, n)
+	}
+}
+
+// corruptOnDevice changes the chunk with an offset of us-east's log on the device, but not in the page cache. It returns the chunk's offsets.
+func (v *volume) corruptOnDevice(t *testing.T, offset geo.Offset) geo.Range {
+	t.Helper()
+	chunk := storetest.Find(t, v.dir, eastLog, offset)[0]
+	segment := must.Get(os.ReadFile(chunk.Path))(t)
+	beginning := segment[chunk.Position:][:16] // it has the chunk's checksum
+	runTool(t, "sync", "--file-system", v.dir)
+	at := bytes.Index(must.Get(os.ReadFile(v.image))(t), beginning)
 	if at < 0 {
-		t.Fatalf("the device has no entry %d", entry)
+		t.Fatalf("the device has no chunk with offset %d", offset)
 	}
 	device, err := os.OpenFile(v.image, os.O_WRONLY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer device.Close()
-	if _, err := device.WriteAt([]byte("X"), int64(at)); err != nil {
+	if _, err := device.WriteAt([]byte{^beginning[0]}, int64(at)); err != nil {
 		t.Fatal(err)
 	}
+	return chunk.Offsets
 }
 
 func TestSlowVerifyReadsTheDisk(t *testing.T) {
@@ -228,7 +235,7 @@ func TestSlowVerifyReadsTheDisk(t *testing.T) {
 	disk.corruptOnDevice(t, 150)
 	out, code := testkit.Run(t, "verify", "--admin", r.admin("us-east"))
 	// The repair may finish before verify looks for the offset that differs.
-	if code == 0 && !strings.Contains(r.Output(t, "us-east"), "rewriting a damaged block file") {
+	if code == 0 && !strings.Contains(r.Output(t, "us-east"), restoredText) {
 		t.Fatalf("verify did not find the corrupt entry:\n%s", out)
 	}
 	awaitLogged(t, r, "us-east", restoredText+"eu-west")
@@ -236,7 +243,7 @@ func TestSlowVerifyReadsTheDisk(t *testing.T) {
 	verified(t, r)
 }
 
-// One corrupt entry is in a sealed block in the middle of the log, and one is in the newest file.
+// One corrupt entry is in a sealed block in the middle of the log, and one is after the last seal.
 func TestSlowScrubberReadsTheDisk(t *testing.T) {
 	const entries = 4200
 	r, disk := startOnVolume(t, "ext4", func(c *configs.Config) { c.Scrub.Rate = 100 << 20 }, "eu-west")
@@ -246,10 +253,46 @@ func TestSlowScrubberReadsTheDisk(t *testing.T) {
 	// A round begins at each start, and reads only the blocks that are sealed by then.
 	awaitCommandText(t, r, "eu-west", "4,096", true, "log", "ls")
 	shutDown(t, r, "us-east")
-	disk.corruptOnDevice(t, 2500)
-	disk.corruptOnDevice(t, 4150)
+	corrupt := []geo.Range{disk.corruptOnDevice(t, 2500), disk.corruptOnDevice(t, 4150)}
 	r.Restart(t, "us-east")
-	awaitLogged(t, r, "us-east", "corrupt=2500")
-	awaitLogged(t, r, "us-east", "corrupt=4150")
+	for _, offsets := range corrupt {
+		awaitLogged(t, r, "us-east", fmt.Sprintf("%d…%d", offsets.First, offsets.Last))
+	}
 	awaitRepaired(t, r, h, entries, "us-east")
+}
+
+// The space that a broker reserves must leave most of a small volume to messages. It must also suffice for a start and a purge after
+// another program has taken the rest.
+func TestSlowSmallVolumeFillsUpAndIsPurged(t *testing.T) {
+	const size = 128 << 20
+	var disk *volume
+	r := StartRegions(t, Options{Regions: []string{"us-east"}, Configure: func(c *configs.Config) { disk = newVolumeOfSize(t, c.Data, size) }})
+	js := connect(t, r.site(t, "us-east").Region)
+	body := make([]byte, largeBody)
+	var last uint64
+	for {
+		rand.Read(body)
+		ack, err := js.Publish(t.Context(), "orders.created.1", body)
+		if err != nil {
+			t.Logf("message %d is refused: %v", last+1, err)
+			break
+		}
+		last = ack.Sequence
+	}
+	if last*largeBody < size/2 || strings.Contains(r.Output(t, "us-east"), "a shard has failed") {
+		t.Fatalf("the volume took %d bytes of messages, or was full before they were refused", last*largeBody)
+	}
+
+	r.Kill(t, "us-east")
+	disk.fill(t, filepath.Join(disk.dir, "other"))
+	r.Restart(t, "us-east")
+	if stored := countStored(t, r, "us-east"); stored < int(last) {
+		t.Fatalf("I1: %d of %d messages are left", stored, last)
+	}
+	if out, code := testkit.Run(t, "log", "purge", stream("us-east"), "--before", fmt.Sprint(last/2), "--yes", "--admin", r.admin("us-east")); code != 0 {
+		t.Fatal(out)
+	}
+	if offset := nextOffset(t, r); offset <= last {
+		t.Errorf("I4: offset %d was acknowledged again", offset)
+	}
 }

@@ -1,13 +1,16 @@
-//go:build slow && stores && engine
+//go:build slow && stores
 
 package stores
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +33,29 @@ func (d *deployment) awaitOutput(n *node, text string) {
 	must.WaitFor(d.t, *waitLimit, n.name+" logs "+text, func() bool { return strings.Contains(n.process.Output(), text) })
 }
 
+// damage overwrites some bytes in the oldest file of an old stream.
+func (d *deployment) damage(n *node, stream string, position int64) {
+	blocks := must.Get(filepath.Glob(filepath.Join(d.dataOf(n), "jetstream", "APP", "streams", stream, "msgs", "*.blk")))(d.t)
+	file := must.Get(os.OpenFile(blocks[0], os.O_WRONLY, 0))(d.t)
+	must.Get(file.WriteAt(make([]byte, 100), position))(d.t)
+	must.NoError(d.t, file.Close())
+}
+
+// awaitStreams checks the streams of a fixture whose names have one of the prefixes.
+func (d *deployment) awaitStreams(fixture string, prefixes ...string) {
+	d.t.Helper()
+	for _, s := range loadContents(d.t, fixture).Streams {
+		if slices.ContainsFunc(prefixes, func(prefix string) bool { return strings.HasPrefix(s.Name, prefix) }) {
+			d.await(s.Name, func(ctx context.Context) error { return s.check(ctx, d.client(s.Regions[0], "")) })
+		}
+	}
+}
+
+// setAside returns the files that a node's conversion has kept, and that match a pattern.
+func (d *deployment) setAside(n *node, pattern string) []string {
+	return must.Get(filepath.Glob(filepath.Join(d.dataOf(n), "unconverted", "*", pattern)))(d.t)
+}
+
 func TestSlowConversionSurvivesKills(t *testing.T) {
 	t.Parallel()
 	for _, fixture := range []string{"e6413840-single-stopped", "e6413840-cluster-stopped"} {
@@ -38,22 +64,22 @@ func TestSlowConversionSurvivesKills(t *testing.T) {
 			random := rand.New(rand.NewPCG(testkit.Seed(t), 0))
 			d := unpackFixture(t, fixture)
 			nodes := d.nodesOf(east)
-			for range 4 {
-				if _, err := os.Stat(filepath.Join(d.dataOf(nodes[0]), "jetstream", "CONVERTED")); err == nil {
-					break // it is prepared, and may not import again
-				}
+			// The last kill comes just after the commit. An earlier one may do so too, and the later starts then convert nothing.
+			for _, stage := range []string{"converting the logs", "converting the logs", "converted the data"} {
 				for _, n := range nodes {
 					d.launch(n, d.binary)
 				}
-				must.WaitFor(t, *waitLimit, "the import", func() bool {
+				must.WaitFor(t, *waitLimit, stage, func() bool {
 					output := nodes[0].process.Output()
-					return strings.Contains(output, "converting the logs") || strings.Contains(output, "node is up")
+					return strings.Contains(output, stage) || strings.Contains(output, "node is up")
 				})
-				time.Sleep(time.Duration(random.IntN(300*len(nodes))) * time.Millisecond)
+				time.Sleep(time.Duration(random.IntN(150*len(nodes))) * time.Millisecond)
+				checkNotFounded(t, nodes)
 				d.end(east, (*lab.Process).Kill)
 			}
 			d.start(regions...)
 			loadContents(t, fixture).check(d)
+			checkNotFounded(t, nodes)
 
 			d.end(east, (*lab.Process).Interrupt)
 			out, err := exec.CommandContext(t.Context(), testkit.Released(t, "e6413840"), "server", "-c", nodes[0].config).CombinedOutput()
@@ -64,7 +90,17 @@ func TestSlowConversionSurvivesKills(t *testing.T) {
 	}
 }
 
-// One broker starts beside those of 0.5.0. Then all are upgraded, but each has lost something: some bytes, or its disk.
+// checkNotFounded fails the test if a broker has taken an earlier kill for the loss of a shard's copies.
+func checkNotFounded(t *testing.T, nodes []*node) {
+	t.Helper()
+	for _, n := range nodes {
+		if output := n.process.Output(); strings.Contains(output, "founded again") {
+			t.Errorf("%s has founded a shard again:\n%s", n.name, output)
+		}
+	}
+}
+
+// A broker with its data and one without start beside one of 0.5.0. Then all are upgraded, but each has lost something: some bytes, or its disk.
 func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
 	t.Parallel()
 	const fixture = "e6413840-cluster-stopped"
@@ -73,25 +109,109 @@ func TestSlowClusterConvertsFromDamagedCopies(t *testing.T) {
 	previous := testkit.Released(t, "e6413840")
 	d.launch(nodes[0], d.binary)
 	d.launch(nodes[1], previous)
-	d.awaitOutput(nodes[0], "stop all its brokers, and start them with this release")
-	nodes[0].process.Interrupt()
-	nodes[1].process.Interrupt()
+	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2])))
+	d.launch(nodes[2], d.binary)
+	for _, n := range []*node{nodes[0], nodes[2]} {
+		d.awaitOutput(n, "which still runs on another broker")
+		d.await(n.name+" is alive", func(ctx context.Context) error {
+			_, err := lab.Get(ctx, http.DefaultClient, n.admin+"/healthz")
+			return err
+		})
+	}
+	d.end(east, (*lab.Process).Interrupt)
 
 	for i, n := range nodes[:2] {
-		blocks := must.Get(filepath.Glob(filepath.Join(d.dataOf(n), "jetstream", "APP", "streams", "EVENTS@all", "msgs", "*.blk")))(t)
-		file := must.Get(os.OpenFile(blocks[0], os.O_WRONLY, 0))(t)
-		must.Get(file.WriteAt(make([]byte, 100), int64(2000+3000*i)))(t)
-		must.NoError(t, file.Close())
+		d.damage(n, "EVENTS@all", int64(2000+3000*i))
 	}
-	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2])))
+	must.NoError(t, os.RemoveAll(d.dataOf(nodes[2]))) // it has already prepared to take part
 	d.start(regions...)
-	want := loadContents(t, fixture)
-	for _, s := range want.Streams {
-		if strings.HasPrefix(s.Name, "EVENTS") || strings.HasPrefix(s.Name, "ORDERS") {
-			d.await(s.Name, func(ctx context.Context) error { return s.check(ctx, d.client(s.Regions[0], "")) })
-		}
-	}
+	d.awaitStreams(fixture, "EVENTS", "ORDERS")
 	if !strings.Contains(nodes[0].process.Output(), "a stream of the earlier release is damaged") {
 		t.Error("the damage was not reported")
 	}
+}
+
+// The region converts while a broker's volume is not mounted. The volume has the only copy of a queue.
+func TestSlowConversionKeepsAVolumeThatComesBack(t *testing.T) {
+	t.Parallel()
+	const fixture = "e6413840-cluster-stopped"
+	d := unpackFixture(t, fixture)
+	nodes := d.nodesOf(east)
+	n := nodes[0]
+	queues := must.Get(filepath.Glob(filepath.Join(d.dataOf(n), "jetstream", "APP", "streams", "CLICKS-*@us-east", "msgs", "*.blk")))(t)
+	volume := d.dataOf(n) + ".volume"
+	must.NoError(t, os.Rename(d.dataOf(n), volume))
+	d.start(regions...)
+	// The queue is fetched from eu-west, and begins a new epoch. It cannot be fetched again until eu-west knows that epoch.
+	const queue = "CLICKS-2@us-east"
+	d.awaitOutput(n, queue+" is open at offset")
+	d.await("replicate the new epoch", func(ctx context.Context) error { return d.checkSameEpochs(ctx, queue) })
+	n.process.Interrupt()
+
+	must.NoError(t, os.RemoveAll(d.dataOf(n)))
+	must.NoError(t, os.Rename(volume, d.dataOf(n)))
+	d.launch(n, d.binary)
+	d.awaitOutput(n, "node is up")
+	if kept := d.setAside(n, "streams/CLICKS-*@us-east/msgs/*.blk"); len(kept) == 0 || len(kept) != len(queues) {
+		t.Fatalf("%q are left of %q", kept, queues)
+	}
+	d.awaitOutput(n, "they are set aside")
+	d.awaitStreams(fixture, "EVENTS", "ORDERS", "CLICKS")
+}
+
+// checkSameEpochs fails unless both regions have the same number of epochs for a log.
+func (d *deployment) checkSameEpochs(ctx context.Context, log string) error {
+	var list struct {
+		Logs []struct {
+			Stream, Region string
+			Epochs         []epoch
+		}
+	}
+	if err := d.query(ctx, east, "log ls", &list); err != nil {
+		return err
+	}
+	counts := map[string]int{}
+	for _, l := range list.Logs {
+		if l.Stream == log {
+			counts[l.Region] = len(l.Epochs)
+		}
+	}
+	if counts[east] == 0 || counts[east] != counts[west] {
+		return fmt.Errorf("the numbers of epochs are %v", counts)
+	}
+	return nil
+}
+
+// JetStream would truncate the damaged file, so it cannot apply its Raft logs.
+func TestSlowConversionOfKilledAndDamagedClusterReportsPossibleLoss(t *testing.T) {
+	t.Parallel()
+	const fixture = "e6413840-cluster-killed"
+	d := unpackFixture(t, fixture)
+	nodes := d.nodesOf(east)
+	d.damage(nodes[0], "EVENTS@all", 2000)
+	d.start(regions...)
+	for _, n := range nodes {
+		d.awaitOutput(n, "node is up")
+		if len(d.setAside(n, "raft/S-*/msgs/*.blk")) == 0 || !strings.Contains(n.process.Output(), "its Raft logs cannot be applied") {
+			t.Fatalf("%s has not kept its Raft logs, or has not said so", n.name)
+		}
+	}
+	isReported := func(n *node) bool { return strings.Contains(n.process.Output(), "of GEOMQ-LEDGER were damaged") }
+	if !slices.ContainsFunc(nodes, isReported) {
+		t.Error("no broker has reported that the ledger may have lost records")
+	}
+	d.awaitStreams(fixture, "EVENTS", "ORDERS", "JOBS")
+}
+
+// 0.5.0 checks the topology only of a directory that has a JetStream stream.
+func TestSlowPreviousReleaseRefusesDirectoryWithoutClientStreams(t *testing.T) {
+	t.Parallel()
+	d := unpackFixture(t, "e6413840-single-stopped")
+	n := d.nodesOf(east)[0]
+	must.NoError(t, os.RemoveAll(d.dataOf(n)))
+	d.launch(n, d.binary)
+	d.awaitOutput(n, "node is up")
+	n.process.Interrupt()
+	d.launch(n, testkit.Released(t, testkit.PreviousRelease))
+	d.awaitOutput(n, "was left untouched")
 }

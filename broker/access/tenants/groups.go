@@ -23,7 +23,7 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		if isPlainClient(caller) && s.AnswerVirtual(m, endpoint, CallerOf(caller)) {
 			return
 		}
-		if s.answerGet(m, endpoint, caller) {
+		if s.answerGet(m, endpoint, caller) || s.answerAccountInfo(m, endpoint, caller) {
 			return
 		}
 		r := consumers.ParseRequest(endpoint, m.Header, m.Data)
@@ -36,6 +36,12 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 			if answer, ok := groups.Answer(r); ok {
 				_ = m.RespondMsg(answer) // the client may be gone
 				return
+			}
+			if r.Creates() {
+				if refusal := s.buckets.admitConsumer(r.Stream); refusal != nil {
+					s.refuse(m, refusal)
+					return
+				}
 			}
 			s.forward(m, endpoint)
 		}

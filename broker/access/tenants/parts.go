@@ -29,6 +29,10 @@ func (s *ClientStreams) answerGet(m *nats.Msg, endpoint string, caller server.Cl
 		return false
 	}
 	if caller.Account == datadir.AppAccount {
+		if bucket := s.buckets.servedAs(strings.TrimPrefix(endpoint, jsapi.GetEndpoint)); bucket != nil {
+			s.api.Respond(m, bucket.answerGet(m.Data))
+			return true
+		}
 		if response, ok := s.parts.Answer(endpoint, m.Header, m.Data); ok {
 			s.api.Respond(m, response)
 			return true
@@ -40,5 +44,19 @@ func (s *ClientStreams) answerGet(m *nats.Msg, endpoint string, caller server.Cl
 		return true
 	}
 	s.api.Respond(m, response)
+	return true
+}
+
+// answerAccountInfo responds to a request if it is a client's for the usage of the logs' account, and reports whether it did.
+func (s *ClientStreams) answerAccountInfo(m *nats.Msg, endpoint string, caller server.ClientInfo) bool {
+	if endpoint != jsapi.AccountInfoEndpoint || !isPlainClient(caller) {
+		return false
+	}
+	response, err := s.Request(m.Header, endpoint, m.Data)
+	if err != nil {
+		s.refuse(m, Unavailable)
+		return true
+	}
+	s.api.Respond(m, s.parts.AddToAccountInfo(response))
 	return true
 }

@@ -36,8 +36,8 @@ type keyRouterConfig struct {
 	Topic  geo.Topic // any one of the log's topics
 	Spread geo.Spread
 	// InPrefix precedes the subjects of incoming messages. An outgoing subject consists of OutPrefix, the queue number,
-	// Entrance and the original subject.
-	InPrefix, OutPrefix, Entrance string
+	// QueueInfix and the original subject.
+	InPrefix, OutPrefix string
 	// ReplyPrefix is where the keyRouter receives the acknowledgements for the clients of teams.
 	ReplyPrefix string
 	Server      func() *server.Server // returns the running server
@@ -220,12 +220,12 @@ func (r *keyRouter) queueOf(header []byte) (queue geo.Queue, keyed bool) {
 	return geo.Queue(r.next % r.Spread.Queues), false
 }
 
-// accepts builds the outgoing subject in r.subject and reports whether the queue's stream captures it.
+// accepts builds the outgoing subject in r.subject and reports whether the queue captures it.
 func (r *keyRouter) accepts(queue geo.Queue, keyed bool, subject []byte) bool {
 	if away := *r.away.Load(); !keyed && len(away) < r.Spread.Queues && slices.Contains(away, queue) {
 		return false
 	}
 	r.subject = strconv.AppendInt(append(r.subject[:0], r.OutPrefix...), int64(queue), 10)
-	r.subject = append(append(append(r.subject, '.'), r.Entrance...), subject...)
+	r.subject = append(append(append(r.subject, '.'), QueueInfix...), subject...)
 	return r.streams.At(r.subject, r.OutPrefix)
 }

@@ -13,8 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/zeebo/xxh3"
 
-	"geomq/broker/consume/cursors/statelog"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/shard"
@@ -67,8 +66,8 @@ func (s *Store) Import(ctx context.Context, image Image, messages Messages) erro
 	}
 	image.Config.Metadata = maps.Clone(image.Config.Metadata)
 	maps.DeleteFunc(image.Config.Metadata, func(key, _ string) bool { return strings.HasPrefix(key, "_nats.") })
-	if image.Config.Metadata[streams.DoubtKey] != "" { // the engine has its own mark for that
-		delete(image.Config.Metadata, streams.DoubtKey)
+	if image.Config.Metadata[logdef.DoubtKey] != "" { // the engine has its own mark for that
+		delete(image.Config.Metadata, logdef.DoubtKey)
 		image.Unclean = true
 	}
 	w := &importer{store: s, id: partOf(image.Config.Name), image: image, form: form, digest: xxh3.New()}
@@ -92,10 +91,16 @@ type importer struct {
 	image Image
 	form  Form
 
-	// next is the part's next offset, without batch.
-	next   geo.Offset
+	// resume is the first offset that no earlier import has stored.
+	resume geo.Offset
 	batch  entryBatch
-	digest *xxh3.Hasher // of all entries, including those that an earlier import has stored
+	digest *xxh3.Hasher // of all entries, including those before resume
+
+	// appending, if not nil, receives the result of the append of sent, which owns the fields below until then.
+	appending chan error
+	sent      entryBatch
+	// next is the part's next offset, without batch.
+	next geo.Offset
 }
 
 // begin takes step 1, and reports whether the import is complete.
@@ -179,6 +184,8 @@ func (w *importer) copy(ctx context.Context, messages Messages) error {
 	window := w.config().DedupeWindow
 	windowStart := time.Now().Add(-window).UnixNano()
 	var kept int64
+	w.resume = w.next
+	defer w.awaitAppend() // one is left only after another error
 	for m, err := range messages {
 		if err != nil {
 			return err
@@ -216,16 +223,35 @@ func (w *importer) copy(ctx context.Context, messages Messages) error {
 
 func (w *importer) add(ctx context.Context, e *entry.Entry) error {
 	hashEntry(w.digest, e)
-	if e.Offset < w.next {
+	if e.Offset < w.resume {
 		return nil
 	}
 	if w.batch.isFullFor(e) {
-		if err := w.flush(ctx, engine.Request{}); err != nil {
+		if err := w.awaitAppend(); err != nil {
 			return err
 		}
+		w.startAppend(ctx)
 	}
 	w.batch.add(e)
 	return nil
+}
+
+// startAppend appends the batch in the background, so that the next one is read meanwhile.
+func (w *importer) startAppend(ctx context.Context) {
+	w.sent, w.batch = w.batch, w.sent
+	w.batch.reset()
+	result := make(chan error, 1)
+	w.appending = result
+	go func() { result <- w.write(ctx, engine.Request{Append: w.sent.entries}) }()
+}
+
+func (w *importer) awaitAppend() error {
+	if w.appending == nil {
+		return nil
+	}
+	err := <-w.appending
+	w.appending = nil
+	return err
 }
 
 func (w *importer) rememberIDs(ctx context.Context, window time.Duration) error {
@@ -251,6 +277,9 @@ func (w *importer) passDamage(ctx context.Context, before geo.Offset) error {
 
 // flush appends the batch, and then skips and loses the offsets of r.
 func (w *importer) flush(ctx context.Context, r engine.Request) error {
+	if err := w.awaitAppend(); err != nil {
+		return err
+	}
 	r.Append = w.batch.entries
 	defer w.batch.reset()
 	if len(r.Append) == 0 && max(r.Skip, r.Lose) < w.next {
@@ -332,7 +361,7 @@ func (w *importer) finish(ctx context.Context) error {
 	// All entries have been verified, so a torn write of an earlier import is no reason for a new epoch.
 	r := engine.Request{Epoch: 1, Unclean: w.image.Unclean, IsSnapshot: true}
 	if w.image.Cursors != nil {
-		r.Cursors = encodeRecords(statelog.Record{Sequence: 1, Data: statelog.Snapshot(w.image.Cursors)})
+		r.Cursors = split(w.image.Cursors, true, 0, len(w.image.Cursors))[0]
 	}
 	if err := w.write(ctx, r); err != nil {
 		return err

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
 	"geomq/geo"
@@ -110,7 +109,7 @@ func (s *Store) Discard(ctx context.Context, id geo.CommitLog, offsets geo.Range
 func IsRecords(id geo.CommitLog) bool { return engine.IsAuxiliary(id) }
 
 // JournalPart returns the part of a journal.
-func JournalPart(name string) geo.CommitLog { return engine.Auxiliary(storage.JournalStream(name)) }
+func JournalPart(name string) geo.CommitLog { return engine.Auxiliary(JournalStream(name)) }
 
 // SealsPart returns the part with the seals of a log.
 func SealsPart(log geo.CommitLog) geo.CommitLog { return sealsOf(log) }
@@ -135,7 +134,7 @@ func (s *Store) Recover(ctx context.Context, id geo.CommitLog) (Loss, error) {
 	if err != nil {
 		return Loss{}, err
 	}
-	earlier, _ := streams.ParseRanges(state.Metadata[lossKey]) // it has been formatted here
+	earlier, _ := logdef.ParseRanges(state.Metadata[lossKey]) // it has been formatted here
 	loss := Loss{Records: earlier, Tail: state.Unclean}
 	lost, err := s.Lost(ctx, id)
 	if err != nil || len(lost) == 0 {
@@ -145,7 +144,7 @@ func (s *Store) Recover(ctx context.Context, id geo.CommitLog) (Loss, error) {
 	if IsSeals(id) {
 		lost = geo.Ranges{{First: lost[0].First, Last: math.MaxInt64 - 1}}
 	}
-	return loss, s.do(ctx, engine.Request{Part: id, Metadata: map[string]string{lossKey: streams.FormatRanges(loss.Records)}, Delete: lost})
+	return loss, s.do(ctx, engine.Request{Part: id, Metadata: map[string]string{lossKey: logdef.FormatRanges(loss.Records)}, Delete: lost})
 }
 
 // Unclean reports whether this broker leads a part that may have lost acknowledged changes. That lasts until Recovered is called.

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -31,10 +32,8 @@ func Dir(data string) string { return filepath.Join(data, "store") }
 // Config configures a Store. See broker.Config for the undocumented fields.
 type Config struct {
 	Name, Cluster, Data string
-	// Roster is nil for a standalone broker. Otherwise it must know the brokers before Start, and Fence is required.
+	// Roster is nil for a standalone broker. Otherwise it must know the brokers before Start.
 	Roster Roster
-	// Fence returns the fenced form of a definition.
-	Fence func(geo.CommitLog, server.StreamConfig) server.StreamConfig
 	// Elected, if set, is called when this broker has begun to lead a log of a cluster, and perhaps again. It must not block.
 	Elected func(geo.CommitLog)
 	// These are as in engine.Config. Copied applies until a Start has succeeded.
@@ -52,6 +51,7 @@ type Config struct {
 	// Lazy, if not nil, reports whether a log may acknowledge entries before they are synced.
 	Lazy       func(geo.CommitLog) bool
 	Compressed func(geo.CommitLog) bool
+	MaxAge     func(id geo.CommitLog, stored time.Duration) time.Duration
 	TailLost   func(geo.CommitLog) error
 	Log        *slog.Logger
 }
@@ -60,6 +60,7 @@ type Config struct {
 type Store struct {
 	cfg         Config
 	engine      atomic.Pointer[engine.Engine] // nil while the Store is stopped
+	failure     atomic.Pointer[error]         // what TakeFailure returns next
 	definitions definitionCache
 	findings    findings
 	// replacing is held by Replace, whose entries are a hole for a moment, and to find the holes that are trimmed.
@@ -78,7 +79,8 @@ type Store struct {
 // New returns a Store that is stopped.
 func New(cfg Config) *Store { return &Store{cfg: cfg} }
 
-func (s *Store) clustered() bool { return s.cfg.Roster != nil }
+// Clustered reports whether the region has other brokers.
+func (s *Store) Clustered() bool { return s.cfg.Roster != nil }
 
 // Start opens the engine unless it is open. The caller must hold the lock on the data directory. Start reports lasting failures
 // through ctx.
@@ -95,13 +97,13 @@ func (s *Store) Start(ctx context.Context) error {
 	cfg := engine.Config{
 		Broker: s.cfg.Name, FS: vfs.OS(dir), Copied: s.cfg.Copied, Offline: s.cfg.Offline, HasInterest: s.cfg.HasInterest, Stalled: s.cfg.Stalled,
 		System: s.cfg.System, App: s.cfg.App, Producers: producers{s}, Publish: s.cfg.Publish, Log: s.cfg.Log,
-		Repaired: s.findings.addRepaired,
+		Repaired: s.findings.addRepaired, Failed: func(err error) { s.failure.Store(&err) },
 	}
-	if s.clustered() {
+	if s.Clustered() {
 		cfg.Region = s.cfg.Roster.Brokers()
 		cfg.Removed = s.cfg.Roster.Removed
 	}
-	s.admitting.Store(!s.clustered())
+	s.admitting.Store(!s.Clustered())
 	cfg, err := withinDisk(dir, withinBudget(s.cfg.Memory, cfg))
 	if err != nil {
 		return err
@@ -121,8 +123,10 @@ func (s *Store) Start(ctx context.Context) error {
 	s.engine.Store(e)
 
 	var tasks sync.WaitGroup
-	tasks.Go(func() { s.enforceRetention(ctx, e) })
-	if s.clustered() {
+	if !s.cfg.Offline { // the stored limits may be outdated, and no other node can say so
+		tasks.Go(func() { s.enforceRetention(ctx, e) })
+	}
+	if s.Clustered() {
 		tasks.Go(func() { s.followRoster(ctx, e) })
 		tasks.Go(func() { s.enforcePlacements(ctx, e) })
 	}
@@ -178,7 +182,7 @@ func (s *Store) Replicated(id geo.CommitLog) bool {
 	if e := s.engine.Load(); e != nil {
 		return e.Replicated(id)
 	}
-	return s.clustered()
+	return s.Clustered()
 }
 
 // Term returns the Raft term in which this broker leads a log, which is 0 for a single copy, or false if it does not lead it.

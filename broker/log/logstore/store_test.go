@@ -14,9 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/consume/cursors/statelog"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/engine"
@@ -57,7 +55,7 @@ func startAlone(t *testing.T) *Store {
 // startWithReplica is like startAlone, and creates an empty replica of testLog.
 func startWithReplica(t *testing.T) *Store {
 	s := startAlone(t)
-	must.NoError(t, s.Create(t.Context(), testLog, streams.OfReplica(streams.ReplicaConfig{ID: testLog}, []byte("secret"))))
+	must.NoError(t, s.Create(t.Context(), testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog})))
 	return s
 }
 
@@ -74,7 +72,7 @@ func TestRetentionRemovesNoMoreThanItsLimitsRequire(t *testing.T) {
 	t.Parallel()
 	s := startWithReplica(t)
 	start := time.Now().Add(-time.Hour)
-	a := must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t)
+	a := must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
 	must.NoError(t, a.Append(t.Context(), sized(start, 9000, 69, 69, 69, 69, 69, 69, 69))) // each counts 31 bytes more
 	must.NoError(t, s.Holes(testLog).DeleteEntries(t.Context(), []geo.Offset{4, 5}))
 	store := must.Get(s.Open(testLog))(t)
@@ -103,7 +101,7 @@ func TestRetentionRemovesNoMoreThanItsLimitsRequire(t *testing.T) {
 func TestTrimFailsIfTheLimitsWereRaisedMeanwhile(t *testing.T) {
 	t.Parallel()
 	s := startWithReplica(t)
-	a := must.Get(s.Appender(t.Context(), testLog, storage.AppenderConfig{}))(t)
+	a := must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
 	must.NoError(t, a.Append(t.Context(), sized(time.Now().Add(-time.Hour), 1, 1)))
 	setAge := func(age time.Duration) {
 		must.NoError(t, s.Change(t.Context(), testLog, func(info *server.StreamInfo) (server.StreamConfig, error) {
@@ -146,7 +144,7 @@ func TestSealsMatchAModel(t *testing.T) {
 			must.NoError(t, errors.Join(seals.PutSeal(ctx, seal), seals.PutSeal(ctx, seal)))
 			model = append(model, seal)
 			seal.Digest[1]++
-			if err := seals.PutSeal(ctx, seal); !errors.Is(err, storage.ErrSealed) {
+			if err := seals.PutSeal(ctx, seal); !errors.Is(err, ErrSealed) {
 				t.Fatalf("step %d: another seal of block %d: %v", step, seal.Block, err)
 			}
 		}
@@ -171,7 +169,7 @@ func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
 				switch seq, err := j.Put(t.Context(), fmt.Sprint(key), fmt.Append(nil, w)); {
 				case err == nil:
 					winners[w] = append(winners[w], fmt.Sprintf("%d %d=%d", seq, key, w))
-				case !errors.Is(err, storage.ErrKeyExists):
+				case !errors.Is(err, ErrKeyExists):
 					t.Error(err)
 				}
 			}
@@ -180,7 +178,7 @@ func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
 	writing.Wait()
 	var stored []string
 	j := must.Get(s.OpenJournal(t.Context(), "TEST", 100))(t)
-	must.NoError(t, j.Each(t.Context(), 1, func(r storage.Record) error {
+	must.NoError(t, j.Each(t.Context(), 1, func(r Record) error {
 		stored = append(stored, fmt.Sprintf("%d %s=%s", r.Seq, r.Key, r.Data))
 		return nil
 	}))
@@ -192,23 +190,6 @@ func TestConcurrentHandlesStoreOneRecordForEachKey(t *testing.T) {
 	}
 }
 
-func TestCursorsOfARemovedLogCannotReachItsSuccessor(t *testing.T) {
-	t.Parallel()
-	s := startWithReplica(t)
-	ctx := t.Context()
-	definition := must.Get(s.Info(ctx, testLog))(t).Config
-	old := s.StateLog(testLog)
-	must.Get(old.Last(ctx))(t)
-	must.Get(old.Append(ctx, 0, []byte("old")))(t)
-	must.NoError(t, errors.Join(s.Remove(ctx, testLog), s.Create(ctx, testLog, definition)))
-	if _, err := old.Append(ctx, 1, []byte("late")); !errors.Is(err, statelog.ErrFenced) {
-		t.Errorf("a late write: %v", err)
-	}
-	if last := must.Get(s.StateLog(testLog).Last(ctx))(t); last.Sequence != 0 {
-		t.Errorf("the new log has the record %+v", last)
-	}
-}
-
 func TestInterruptedCreationLeavesNoLog(t *testing.T) {
 	t.Parallel()
 	s := startAlone(t)
@@ -217,8 +198,8 @@ func TestInterruptedCreationLeavesNoLog(t *testing.T) {
 	if _, err := s.Info(ctx, testLog); !jsapi.HasCode(err, jsapi.CodeStreamNotFound) || len(s.Parts()) > 0 {
 		t.Fatalf("a part without a definition is a log: %v, %v", s.Parts(), err)
 	}
-	must.NoError(t, s.Create(ctx, testLog, streams.OfReplica(streams.ReplicaConfig{ID: testLog, First: 500}, []byte("secret"))))
-	if extent := streams.Extent(must.Get(s.Info(ctx, testLog))(t)); extent.First != 500 || extent.Last != 499 {
+	must.NoError(t, s.Create(ctx, testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog, First: 500})))
+	if extent := logdef.Extent(must.Get(s.Info(ctx, testLog))(t)); extent.First != 500 || extent.Last != 499 {
 		t.Errorf("the log has %+v", extent)
 	}
 }

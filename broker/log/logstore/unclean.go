@@ -10,7 +10,7 @@ import (
 )
 
 // The engine closes a part that may have lost acknowledged entries. The node must then recover it, and learns of that in one of two
-// ways. The info of a replicated origin has streams.DoubtKey, until a Change removes it. An origin with one copy is reported through
+// ways. The info of a replicated origin has logdef.DoubtKey, until a Change removes it. An origin with one copy is reported through
 // Config.TailLost, when its broker starts.
 
 // uncleanOrigins returns this broker's single-copy origins that may have lost entries.
@@ -35,6 +35,14 @@ func (s *Store) reportLostTails(ctx context.Context, e *engine.Engine) error {
 		if err := e.Do(ctx, engine.Request{Part: id, Epoch: 1}); err != nil {
 			return err
 		}
+	}
+	return nil
+}
+
+// TakeFailure returns why a shard has failed since the last call, or nil. The engine opens it again by itself.
+func (s *Store) TakeFailure() error {
+	if err := s.failure.Swap(nil); err != nil {
+		return *err
 	}
 	return nil
 }

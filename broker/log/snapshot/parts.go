@@ -18,9 +18,9 @@ import (
 	"geomq/geo/saved"
 )
 
-// isPart reports whether a stream belongs in the storage engine.
+// isPart reports whether a stream is one of those that package logstore stores.
 func (a *Archives) isPart(team, name string) bool {
-	return a.Store != nil && team == "" && logstore.IsOwn(name)
+	return team == "" && logstore.IsOwn(name)
 }
 
 // noPart converts the error for a part that this broker does not store.

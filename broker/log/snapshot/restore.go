@@ -17,8 +17,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -53,10 +52,6 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 	lenient.MaxMsgSize = jsapi.Unlimited
 	lenient.MaxConsumers = jsapi.Unlimited
 	lenient.Sealed = false
-	if a.compresses(s) {
-		// Only for the restore: a node turns compression on for each broker's copy, and not in the stream's settings.
-		lenient.Compression = server.S2Compression
-	}
 	var markers []geo.Offset
 	if len(s.Sources) > 0 {
 		lenient.MaxMsgs = jsapi.Unlimited
@@ -80,16 +75,7 @@ func (a *Archives) restore(ctx context.Context, s saved.Stream, messages iter.Se
 	return jsapi.Retry(ctx, func() error { return a.api(s.Team).UpdateStream(ctx, cfg) })
 }
 
-// compresses reports whether s is a log or view whose files are compressed.
-func (a *Archives) compresses(s saved.Stream) bool {
-	log, is := s.Log()
-	if !is {
-		log, is = s.View()
-	}
-	return is && a.Compressed != nil && a.Compressed(log)
-}
-
-// Remove deletes a stream, if it exists.
+// Remove deletes a client's stream, if it exists.
 func (a *Archives) Remove(ctx context.Context, s saved.Stream) error {
 	if !a.hasTeam(s.Team) {
 		return nil
@@ -139,7 +125,7 @@ func (a *Archives) restoreLocal(s saved.Stream, cfg server.StreamConfig, from io
 	return err
 }
 
-// config adapts a saved configuration to this deployment and its secret.
+// config adapts a saved configuration to this deployment.
 func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 	if err := json.Unmarshal(s.Config, &cfg); err != nil {
 		return cfg, fmt.Errorf("its configuration: %w", err)
@@ -149,29 +135,19 @@ func (a *Archives) config(s saved.Stream) (cfg server.StreamConfig, err error) {
 		cfg.Replicas = 1
 	}
 	cfg.Storage = server.FileStorage
-	log, isLog := s.Log()
+	_, isLog := s.Log()
 	if !isLog {
-		log, isLog = s.View()
+		_, isLog = s.View()
 	}
 	if isLog {
 		cfg.MaxAge = 0
 	}
-	// The transforms must be final. In a cluster, a broker may store a record before it learns of a later update.
 	switch {
-	case s.Role == "":
-	case s.Role == saved.Journal:
-		cfg.SubjectTransform = storage.JournalTransform(a.Seals.Token(s.Name))
-		cfg.Subjects = []string{cfg.SubjectTransform.Source}
-	case s.Role == saved.Seals:
-		cfg.SubjectTransform = storage.SealTransform(a.Seals.Token(s.Name))
-		cfg.Subjects = []string{cfg.SubjectTransform.Source}
+	case s.Role == "", s.Role == saved.Journal, s.Role == saved.Seals:
 	case !isLog:
 		return cfg, fmt.Errorf("it has the unknown role %q: restore it with the release that made the backup", s.Role)
-	case s.Role == saved.Replica:
-		like := streams.OfReplica(streams.ReplicaConfig{ID: log}, a.Secret)
-		cfg.Subjects, cfg.SubjectTransform = like.Subjects, like.SubjectTransform
-	default:
-		cfg = streams.Fence(cfg, log, a.Secret)
+	case s.Role != saved.Replica:
+		cfg = logdef.Fence(cfg)
 	}
 	return cfg, nil
 }
@@ -258,6 +234,6 @@ func nameOf(c server.SnapshotConsumerState) string { return cmp.Or(c.Name, c.Dur
 
 // Keys of a stream's metadata that a restore rewrites to suspend a migration.
 const (
-	MigrationKey      = streams.MigrationKey
-	MigrationFenceKey = streams.MigrationFenceKey
+	MigrationKey      = logdef.MigrationKey
+	MigrationFenceKey = logdef.MigrationFenceKey
 )

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"iter"
 	"path/filepath"
-	"reflect"
 	"testing"
 	"time"
 
@@ -15,8 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
@@ -55,7 +53,7 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 	from, to := open(t, "one"), open(t, "another")
 	id := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-east"}
 	topics := []geo.Topic{"orders.>"}
-	log := must.Get(from.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: topics}))(t)
+	log := must.Get(from.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: topics}))(t)
 	js := must.Get(jetstream.New(must.Get(nats.Connect(from.URL()))(t)))(t)
 	defer js.Conn().Close()
 	for i := range 10 {
@@ -89,7 +87,7 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 		}
 	}
 
-	again := must.Get(to.OpenOrigin(t.Context(), streams.LogConfig{ID: id, Topics: topics}))(t)
+	again := must.Get(to.OpenOrigin(t.Context(), logdef.LogConfig{ID: id, Topics: topics}))(t)
 	if fenced := must.Get(again.Fenced(t.Context()))(t); !fenced {
 		t.Error("the restored log is not fenced")
 	}
@@ -117,38 +115,12 @@ func TestRestoreIntoAnotherBroker(t *testing.T) {
 		t.Error("a retried message is not deduplicated")
 	}
 	var info server.JSApiConsumerInfoResponse // it is a JetStream consumer until a node imports it
-	if broker.UsesEngine {
-		reply := must.Get(copied.Conn().RequestWithContext(t.Context(), "$JS.API.CONSUMER.INFO."+id.Stream()+".reader", nil))(t)
-		must.NoError(t, json.Unmarshal(reply.Data, &info))
-	} else {
-		must.NoError(t, to.Archives().API.Read(t.Context(), "CONSUMER.INFO."+id.Stream()+".reader", nil, &info))
-	}
+	reply := must.Get(copied.Conn().RequestWithContext(t.Context(), "$JS.API.CONSUMER.INFO."+id.Stream()+".reader", nil))(t)
+	must.NoError(t, json.Unmarshal(reply.Data, &info))
 	if info.AckFloor.Stream != 1 || info.NumAckPending != 1 || info.Delivered.Stream != 5 {
 		t.Errorf("the consumer is at %+v", info.ConsumerInfo)
 	}
 	if e := must.Get(must.Get(copied.KeyValue(t.Context(), "conf"))(t).Get(t.Context(), "a"))(t); e.Revision() != 3 || time.Since(e.Created()) > time.Minute {
 		t.Errorf("the key has revision %d", e.Revision())
-	}
-}
-
-// Each broker of a cluster transforms the subject of a record when it stores it, and learns of a stream's update on its own
-// schedule. If a restored journal needed an update, a slow broker would store the first records under a wrong key.
-func TestRestoredJournalNeedsNoUpdate(t *testing.T) {
-	if broker.UsesEngine {
-		t.Skip("only JetStream's store transforms subjects")
-	}
-	t.Parallel()
-	from, to := open(t, "one"), open(t, "another")
-	cfg := storage.JournalConfig{Name: "QUEUES"}
-	name := storage.JournalStream(cfg.Name)
-	must.Get(from.OpenJournal(t.Context(), cfg))(t)
-	whole := must.Get(from.Archives().Stream(t.Context(), "", name))(t)
-	must.NoError(t, to.Archives().Restore(t.Context(), whole, messages(t.Context(), from, whole)))
-
-	restored := must.Get(to.Archives().API.StreamInfo(t.Context(), name))(t).Config
-	must.Get(to.OpenJournal(t.Context(), cfg))(t)
-	opened := must.Get(to.Archives().API.StreamInfo(t.Context(), name))(t).Config
-	if !reflect.DeepEqual(restored.SubjectTransform, opened.SubjectTransform) {
-		t.Errorf("opening the journal changed its transform from %v to %v", restored.SubjectTransform, opened.SubjectTransform)
 	}
 }

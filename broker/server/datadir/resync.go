@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"geomq/broker/server/private"
+	"geomq/broker/server/blockfile"
 	"geomq/internal/sys"
 )
 
@@ -24,7 +24,7 @@ const unsyncedAge = 10 * time.Minute
 
 // Resync ensures, after a failed sync, that everything that can be read in a data directory is on the disk.
 func Resync(data string) error {
-	// Block files come first. They have hard links elsewhere, and evicting a link would discard their cached content.
+	// Block files come first. They may have hard links elsewhere, and evicting a link would discard their cached content.
 	done := map[string]bool{}
 	for _, store := range allStores(data) {
 		if err := resyncTree(data, filepath.Join(string(store), "msgs"), done); err != nil {
@@ -91,7 +91,7 @@ func allStores(data string) []Store { return slices.Concat(AllStreams(data), Gro
 // newestBlocks returns the path of the newest block file of each stream and Raft group.
 func newestBlocks(data string) (paths []string) {
 	for _, store := range allStores(data) {
-		files := private.Files(store)
+		files := blockfile.Files(store)
 		if numbers, _ := files.Blocks(); len(numbers) > 0 { // Check reports what cannot be opened
 			paths = append(paths, files.Path(slices.Max(numbers)))
 		}

@@ -10,7 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/server/private"
+	"encoding/hex"
+
+	"geomq/broker/server/blockfile"
 	"geomq/internal/sys"
 )
 
@@ -22,19 +24,26 @@ const (
 )
 
 // Damage is the first place at which the block files of a Store are not as the server wrote them.
-type Damage = private.Damage
+type Damage = blockfile.Damage
 
 // Store is the directory of a stream or of a Raft group. Both have their records in block files.
 type Store string
 
 // AppStreams returns the streams of AppAccount, except those that are being removed.
-func AppStreams(data string) (stores []Store) {
-	for _, dir := range subdirectories(Streams(data)) {
-		if !Removing(data, filepath.Base(dir)) {
+func AppStreams(data string) (stores []Store, _ error) {
+	dirs, err := listSubdirectories(Streams(data))
+	if err != nil {
+		return nil, err
+	}
+	for _, dir := range dirs {
+		_, err := os.Stat(filepath.Join(removals(data), filepath.Base(dir)))
+		if errors.Is(err, fs.ErrNotExist) {
 			stores = append(stores, Store(dir))
+		} else if err != nil {
+			return nil, err
 		}
 	}
-	return stores
+	return stores, nil
 }
 
 // AllStreams returns the streams of all accounts.
@@ -58,15 +67,24 @@ func Groups(data string) (stores []Store) {
 	return stores
 }
 
-// subdirectories returns the paths of the directories in dir, except the hidden ones that the server is removing.
-func subdirectories(dir string) (paths []string) {
-	entries, _ := os.ReadDir(dir) // Check reports an unreadable directory
+// subdirectories is like listSubdirectories, for callers that do no harm if they miss a directory.
+func subdirectories(dir string) []string {
+	paths, _ := listSubdirectories(dir) // Check reports an unreadable directory
+	return paths
+}
+
+// listSubdirectories returns the paths of the directories in dir, which need not exist. It omits the hidden ones that the server is removing.
+func listSubdirectories(dir string) (paths []string, _ error) {
+	entries, err := os.ReadDir(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
 	for _, entry := range entries {
 		if entry.IsDir() && !strings.HasPrefix(entry.Name(), ".") {
 			paths = append(paths, filepath.Join(dir, entry.Name()))
 		}
 	}
-	return paths
+	return paths, err
 }
 
 // Name returns the name of the stream or group.
@@ -97,9 +115,9 @@ func (s Store) Layout() (replicas int, mirrors string) {
 
 // Size returns the number of bytes in the block files.
 func (s Store) Size() (bytes int64) {
-	numbers, _ := private.Files(s).Blocks() // Verify reports the error
+	numbers, _ := blockfile.Files(s).Blocks() // Verify reports the error
 	for _, number := range numbers {
-		if info, err := private.Files(s).Stat(number); err == nil {
+		if info, err := os.Stat(blockfile.Files(s).Path(number)); err == nil {
 			bytes += info.Size()
 		}
 	}
@@ -108,20 +126,17 @@ func (s Store) Size() (bytes int64) {
 
 // Evict removes the block files from the page cache.
 func (s Store) Evict() {
-	numbers, _ := private.Files(s).Blocks() // Verify reports the error
+	numbers, _ := blockfile.Files(s).Blocks() // Verify reports the error
 	for _, number := range numbers {
-		sys.Evict(private.Files(s).Path(number))
+		sys.Evict(blockfile.Files(s).Path(number))
 	}
 }
 
-// Verify returns the first damage in the block files, or nil. See private.Files.Verify.
-func (s Store) Verify(indexed bool) (*Damage, error) { return private.Files(s).Verify(indexed) }
+// Verify returns the first damage in the block files, or nil. See blockfile.Files.Verify.
+func (s Store) Verify(indexed bool) (*Damage, error) { return blockfile.Files(s).Verify(indexed) }
 
 // Truncate removes everything from the damage onwards.
-func (s Store) Truncate(damage Damage) error { return private.Files(s).Truncate(damage) }
-
-// DropInvalid removes the invalid records, and keeps all others.
-func (s Store) DropInvalid() error { return private.Files(s).DropInvalid() }
+func (s Store) Truncate(damage Damage) error { return blockfile.Files(s).Truncate(damage) }
 
 // CorruptSnapshot returns the name of a Raft group's snapshot whose checksum is wrong, or "".
 func (s Store) CorruptSnapshot() (string, error) {
@@ -138,7 +153,7 @@ func (s Store) CorruptSnapshot() (string, error) {
 		if err != nil {
 			return "", err
 		}
-		if !private.ValidSnapshot(s.Name(), data) {
+		if !blockfile.ValidSnapshot(s.Name(), data) {
 			return file.Name(), nil
 		}
 	}
@@ -148,9 +163,10 @@ func (s Store) CorruptSnapshot() (string, error) {
 // ValidConfiguration reports whether sum is the checksum of a configuration. name is that of a stream, or
 // STREAM/CONSUMER.
 func ValidConfiguration(name string, configuration, sum []byte) bool {
-	want, err := metaSum(name, configuration)
-	return err == nil && want == string(sum)
+	hash := blockfile.NewHash(name)
+	hash.Write(configuration)
+	return hex.EncodeToString(hash.Sum(nil)) == string(sum)
 }
 
 // ValidConsumerState reports whether data has the format of a ConsumerStateFile.
-func ValidConsumerState(data []byte) bool { return private.ValidConsumerState(data) }
+func ValidConsumerState(data []byte) bool { return blockfile.ValidConsumerState(data) }

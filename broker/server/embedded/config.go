@@ -9,9 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/geo"
 	"geomq/geo/certs"
 )
@@ -40,8 +39,12 @@ type Config struct {
 	Keys func() [][]byte
 	// SharingKey, if set, returns the key with which Shared is encrypted for new brokers, or nil if it must not be sent yet.
 	SharingKey func() []byte
-	// Converting is set for a server whose Before may turn JetStream off. It may run beside brokers of earlier releases.
+	// Converting is set for a server whose Before may turn JetStream off.
 	Converting bool
+	// Outdated, if set, is called when a peer is refused because it runs 0.5.0 or an earlier release.
+	Outdated func()
+	// CanSkipElection, if set, reports whether a start may complete while JetStream's cluster has no meta leader.
+	CanSkipElection func() bool
 	// Parts is that of jsapi.Config.
 	Parts jsapi.Parts
 	// Failing, if set, returns another reason why the server must be restarted.
@@ -57,10 +60,6 @@ type Config struct {
 	// Leading, if set, is called when a server of a cluster has been elected leader of a stream in any account,
 	// before it accepts publishes.
 	Leading func(s *server.Server, account, stream string)
-	// LeadingConsumer is like Leading for a durable consumer, and is called before that delivers.
-	LeadingConsumer func(s *server.Server, account, stream, consumer string)
-	// Unloadable, if set, is called when a server cannot load a block, before it changes the block's file.
-	Unloadable func(private.Warning)
 }
 
 // Clustered reports whether the server is part of a cluster.
@@ -82,8 +81,8 @@ func (c Config) Validate() error {
 	if len(c.Secret) == 0 {
 		addErr("no secret is set to derive passwords from")
 	}
-	if c.MaxPayload <= streams.Reserve {
-		addErr("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, streams.Reserve)
+	if c.MaxPayload <= logdef.Reserve {
+		addErr("max payload %d does not exceed the %d bytes reserved for replicas", c.MaxPayload, logdef.Reserve)
 	}
 	if _, _, err := hostPort(c.Listen); err != nil {
 		addErr("client address: %w", err)

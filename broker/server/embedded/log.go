@@ -10,7 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/datadir"
-	"geomq/broker/server/private"
 	"geomq/geo/certs"
 )
 
@@ -55,9 +54,6 @@ const recoveredNotice = "Took %s to start JetStream"
 // held.
 const leaderNotice = "JetStream cluster new stream leader for '%s > %s'"
 
-// consumerLeaderNotice is logged by the new leader of a durable consumer before it starts that. No lock of the consumer is held.
-const consumerLeaderNotice = "JetStream cluster new consumer leader for '%s > %s > %s'"
-
 // sequenceMismatch detects a write error that a restart alone does not repair: a Raft log has a gap that does not follow
 // the end of this server's copy.
 func sequenceMismatch(format string, args []any) (id streamID, found bool) {
@@ -82,10 +78,6 @@ type serverLog struct {
 	recovered func()
 	// leading is called at leaderNotice.
 	leading func(account, stream string)
-	// leadingConsumer is called at consumerLeaderNotice.
-	leadingConsumer func(account, stream, consumer string)
-	// unloadable is Config.Unloadable.
-	unloadable func(private.Warning)
 	// syncer records the server's failed syncs.
 	syncer *datadir.Syncer
 
@@ -106,9 +98,6 @@ func (l *serverLog) Noticef(format string, args ...any) {
 	if format == leaderNotice && l.leading != nil {
 		l.leading(fmt.Sprint(args[0]), fmt.Sprint(args[1]))
 	}
-	if format == consumerLeaderNotice && l.leadingConsumer != nil {
-		l.leadingConsumer(fmt.Sprint(args[0]), fmt.Sprint(args[1]), fmt.Sprint(args[2]))
-	}
 }
 
 func (l *serverLog) Debugf(format string, args ...any) {}
@@ -122,16 +111,13 @@ func (l *serverLog) Warnf(format string, args ...any) {
 		return // certs.Identity.Routes verifies them in a callback
 	}
 	l.log.Warn(fmt.Sprintf(format, args...))
-	if warning, ok := private.ParseWarning(format, args); ok && l.unloadable != nil {
-		l.unloadable(warning)
-	}
 }
 
 // routeError is normal while the brokers of a cluster start one after the other.
 const routeError = "Error trying to connect to route (attempt %v): %v"
 
 func (l *serverLog) Errorf(format string, args ...any) {
-	if isSecretRequest(args) {
+	if isExpectedRefusal(args) {
 		return
 	}
 	text := l.recordError(fmt.Sprintf(format, args...))

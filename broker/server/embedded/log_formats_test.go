@@ -10,7 +10,6 @@ import (
 	"strings"
 	"testing"
 
-	"geomq/broker/server/private"
 	"geomq/internal/testkit/must"
 )
 
@@ -38,7 +37,6 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 	for _, code := range []string{
 		"Noticef(" + strconv.Quote(recoveredNotice),
 		"Noticef(" + strconv.Quote(leaderNotice) + ", account, streamName)",
-		"Noticef(" + strconv.Quote(consumerLeaderNotice) + ", ca.Client.serviceAccount(), streamName, consumerName)",
 		"Warnf(" + strconv.Quote(plaintextWarning),
 		"clusterTLSInsecureWarning = " + strconv.Quote(unverifiedRoutesWarning),
 		"Errorf(" + strconv.Quote(streamWriteError) + ", mset.acc.Name, mset.cfg.Name, err)",
@@ -57,10 +55,6 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 		"fs.error": store, "mb.fs.warn": store, "n.error": "RAFT [yrzKKRBu - S-R3F-a1] ", "c.Errorf": client, "logf": client,
 	}
 	args := []any{"/data/ORDERS@us-east/msgs/1.blk"}
-	isWarning := func(format string) bool {
-		_, ok := private.ParseWarning(format, args)
-		return ok
-	}
 	for _, c := range []struct {
 		words      string
 		calls      int
@@ -68,8 +62,6 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 	}{
 		{"critical write error", 5, isWriteError},
 		{"handshake error", 3, func(format string) bool { return isHandshakeError(format, args) }},
-		{"loadBlock error", 1, isWarning},
-		{"indexCacheBuf corrupt record state", 1, isWarning},
 	} {
 		call := regexp.MustCompile(fmt.Sprintf(`(?i)([\w.]+)\("([^"]*%s[^"]*)"`, c.words))
 		calls := 0

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
+	"geomq/broker/server/blockfile"
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/private"
@@ -37,6 +38,7 @@ type Server struct {
 	mu      sync.RWMutex // guards the fields below
 	current *server.Server
 	log     *serverLog
+	sender  *Sender
 	address *net.TCPAddr       // listen address, unchanged by Restart
 	closed  bool               // set by End
 	cancel  context.CancelFunc // cancels a running Restart
@@ -63,9 +65,7 @@ func (e *Server) Start(ctx context.Context) error {
 	if err := e.checkPorts(); err != nil {
 		return err
 	}
-	if err := e.cfg.checkPeers(ctx); err != nil {
-		return err
-	}
+	e.cfg.checkPeers(ctx)
 	if err := e.cfg.AwaitUniqueName(ctx); err != nil {
 		return err
 	}
@@ -85,18 +85,19 @@ func (e *Server) Start(ctx context.Context) error {
 		return err
 	}
 	e.api = jsapi.New(jsapi.Config{
-		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(),
+		Conn: conn, System: system, Cluster: e.cfg.Cluster, Standalone: !e.cfg.Clustered(), Brokers: e.cfg.Brokers,
 		Server: e.Running, Data: e.cfg.Data, Syncer: &e.syncer, Log: e.cfg.Log, Parts: e.cfg.Parts,
 	})
 	return nil
 }
 
 // Ready waits until JetStream responds, which in a cluster requires a meta leader, and until the routes are complete.
+// See Config.CanSkipElection.
 func (e *Server) Ready(ctx context.Context) error {
 	if e.cfg.Converting && !e.Running().JetStreamEnabled() {
 		return nil
 	}
-	if err := e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) }); err != nil {
+	if err := e.awaitJetStream(ctx); err != nil {
 		return err
 	}
 	for deadline := time.Now().Add(routesTimeout); e.halfConnected() && time.Now().Before(deadline); {
@@ -105,6 +106,22 @@ func (e *Server) Ready(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// metaLeaderTimeout is enough to find an existing meta leader, which sends a heartbeat every second. An election takes 4 to 9 s.
+const metaLeaderTimeout = 1500 * time.Millisecond
+
+func (e *Server) awaitJetStream(ctx context.Context) error {
+	if e.cfg.Converting || e.cfg.CanSkipElection == nil || !e.cfg.CanSkipElection() {
+		return e.api.Await(ctx, "a leader of the brokers", func() error { return e.api.Ready(ctx) })
+	}
+	waiting, cancel := context.WithTimeout(ctx, metaLeaderTimeout)
+	defer cancel()
+	err := jsapi.Retry(waiting, func() error { return e.api.Ready(waiting) })
+	if waiting.Err() != nil && e.Running().JetStreamEnabled() {
+		return ctx.Err()
+	}
+	return err
 }
 
 // Two servers are connected by a pool of routes that accounts share, and by one route for the system account, which
@@ -134,14 +151,16 @@ func (e *Server) halfConnected() bool {
 }
 
 // use makes s, which logs to log, the current server.
-func (e *Server) use(s *server.Server, log *serverLog) {
+func (e *Server) use(s *server.Server, log *serverLog, sender *Sender) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.current, e.log = s, log
+	e.current = s
+	e.log = log
+	e.sender = sender
 }
 
-// Failing returns an error that wraps ErrEngine if the server's storage rejects writes, and otherwise nil. Such a
-// server does not respond to producers until Restart. Failing is cheap to call.
+// Failing returns an error that wraps ErrEngine if JetStream rejects writes or Config.Failing fails, and otherwise nil.
+// The failure lasts until Restart. Failing is cheap to call.
 func (e *Server) Failing() error {
 	e.mu.RLock()
 	s, log := e.current, e.log
@@ -165,13 +184,6 @@ func (e *Server) Failing() error {
 	return nil
 }
 
-// FailedToDecompress reports whether the last server stopped accepting writes because of a corrupt compressed block.
-func (e *Server) FailedToDecompress() bool {
-	e.mu.RLock()
-	defer e.mu.RUnlock()
-	return e.log != nil && strings.Contains(e.log.writeFailure(), "compress")
-}
-
 // RepairDiverged calls repair if this server's replica of a bucket's stream has stopped because it differs from the
 // leader's. It does so until repair has succeeded once.
 func (e *Server) RepairDiverged(stream string, repair func() error) error {
@@ -186,19 +198,6 @@ func (e *Server) RepairDiverged(stream string, repair func() error) error {
 		log.diverged.Store(stream, true)
 	}
 	return err
-}
-
-// DiscardRaftLogs makes the server fail, and the next Restart remove its logs of these Raft groups. The streams are kept.
-// It does nothing with SyncAlways, where the server rebuilds the end of each stream from its Raft log.
-func (e *Server) DiscardRaftLogs(groups []string) {
-	if len(groups) == 0 || e.cfg.SyncAlways {
-		return
-	}
-	for _, group := range groups {
-		e.discarded.Add(datadir.Group(e.cfg.Data, group))
-	}
-	e.Running().Errorf(ownWriteError+"the Raft logs %v do not match their streams, as after a power failure: "+
-		"the broker discards these logs and catches up from the next leaders", groups)
 }
 
 // Restart replaces the server with a new one that has the same name, ports and data, and waits until JetStream
@@ -224,7 +223,11 @@ func (e *Server) Restart(ctx context.Context) error {
 }
 
 func (e *Server) restart(ctx context.Context) error {
-	e.DiscardRaftLogs(mismatchedGroups(e.current, e.log)) // only a holder of e.restarting replaces the two
+	if !e.cfg.SyncAlways { // otherwise the server rebuilds the end of each stream from its Raft log
+		for _, group := range mismatchedGroups(e.current, e.log) { // only a holder of e.restarting replaces the two
+			e.discarded.Add(datadir.Group(e.cfg.Data, group))
+		}
+	}
 	e.stop()
 	if err := e.recoverFromFailedSync(); err != nil {
 		return err
@@ -286,21 +289,8 @@ func retryOn(ctx context.Context, target error, attempt func() error) error {
 func (e *Server) stop() {
 	if s := e.Running(); s != nil {
 		e.syncer.SyncTails(e.cfg.Data)
-		abortCatchUps(s)
 		s.Shutdown()
 		s.WaitForShutdown()
-	}
-}
-
-// abortCatchUps stops the Raft members that wait for the entries of a leader that does not exist. They retry every 5 s, and
-// Shutdown would wait for a random number of those attempts for each stream in turn. After an attempt, a stopped member still
-// makes another in half of the cases, but all streams do so in parallel.
-func abortCatchUps(s *server.Server) {
-	nodes, _ := private.RaftNodes(s) // without them, the shutdown only takes longer
-	for _, node := range nodes {
-		if paused, _ := private.ApplyPaused(node); paused && node.Leaderless() {
-			node.Stop()
-		}
 	}
 }
 
@@ -368,14 +358,14 @@ func (e *Server) launch(ctx context.Context) error {
 	// expects a PONG at that point, and fails to connect.
 	opts.DisableShortFirstPing = true
 	e.cfg.secure(opts)
-	if e.cfg.SharingKey != nil {
-		opts.CustomRouterAuthentication = &routeAuthenticator{e.cfg}
+	if e.cfg.Clustered() {
+		opts.CustomRouterAuthentication = &routeAuthenticator{cfg: e.cfg}
 	}
 	if err := e.cfg.Before(opts); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	for _, stream := range datadir.AllStreams(e.cfg.Data) {
-		if err := private.DecompressNewest(private.Files(stream)); err != nil {
+		if err := blockfile.Files(stream).DecompressNewest(); err != nil {
 			return fmt.Errorf("%w: %w; check the disk and its free space", ErrStart, err)
 		}
 	}
@@ -383,16 +373,17 @@ func (e *Server) launch(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
-	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered, unloadable: e.cfg.Unloadable}
+	log := &serverLog{log: e.cfg.Log.With("server", e.cfg.Name), identity: e.cfg.Identity, recovered: e.cfg.Recovered}
 	log.syncer = &e.syncer
 	if e.cfg.Leading != nil {
 		log.leading = func(account, stream string) { e.cfg.Leading(s, account, stream) }
 	}
-	if e.cfg.LeadingConsumer != nil {
-		log.leadingConsumer = func(account, stream, consumer string) { e.cfg.LeadingConsumer(s, account, stream, consumer) }
-	}
 	s.SetLoggerV2(log, false, false, false)
-	if err := e.cfg.Install(s, func() { e.use(s, log) }); err != nil {
+	sender, err := NewSender(s)
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrStart, err)
+	}
+	if err := e.cfg.Install(s, func() { e.use(s, log, sender) }); err != nil {
 		return fmt.Errorf("%w: %w", ErrStart, err)
 	}
 	s.Start() // blocks until all streams are recovered
@@ -414,6 +405,5 @@ func (e *Server) startError(lastError string) error {
 	return fmt.Errorf("%w: %s", ErrStart, lastError)
 }
 
-// maxConsumers is the limit for one stream. It leaves room for groups and links when several brokers have reached their
-// limit of ephemeral consumers on virtual streams.
+// maxConsumers is JetStream's limit of consumers for one stream.
 const maxConsumers = 10_000

@@ -6,16 +6,13 @@ import (
 	"strings"
 
 	"geomq/broker/access"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
 	"geomq/broker/server/datadir"
 	"geomq/internal/sys"
 )
 
 // maxControlLine fits a producer's longest subject plus an ingest prefix and a batch reply subject.
 const maxControlLine = 64 << 10
-
-// Overhead is the maximum size of a message's subject and ack subject, which do not count against max_payload.
-const Overhead = maxControlLine + 512
 
 // unlimitedStore replaces the server's default limit, 75 % of the space that was free at its start. The node's disk
 // thresholds apply instead. The disk's size would not do: a disk can be enlarged, and may compress its files.
@@ -57,7 +54,7 @@ func serverConfig(c Config) (string, error) {
 		b.WriteString(text)
 	}
 	if c.Clustered() {
-		line("server_tags: [%q]", streams.BrokerTag+c.Name)
+		line("server_tags: [%q]", logdef.BrokerTag+c.Name)
 		text, err := clusterBlock(c)
 		if err != nil {
 			return "", err

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -35,7 +34,6 @@ const firstReadTimeout = Timeout / 20
 
 // JetStream API error codes that geomq handles.
 const (
-	CodeNoPeers          = 10005 // too few brokers for the requested replicas
 	CodeConsumerNotFound = 10014
 	CodeNoMessage        = 10037
 	codeCreateFailed     = 10049
@@ -43,8 +41,6 @@ const (
 	codeNameInUse        = 10058
 	CodeSubjectOverlap   = 10065
 	CodeWrongLast        = 10071
-	codeOffline          = 10118
-	CodePerSubjectFull   = 10077 // also used for any other storage failure
 )
 
 // Config describes a Client.
@@ -56,6 +52,7 @@ type Config struct {
 	Cluster string
 	// Standalone is set for a standalone server.
 	Standalone bool
+	Brokers    int                   // the configured size of the cluster
 	Server     func() *server.Server // returns the running server
 	Data       string                // its data directory
 	Syncer     *datadir.Syncer       // syncs its files
@@ -67,18 +64,13 @@ type Config struct {
 // Client calls the JetStream API with nats-server's own types, so that no stream setting is lost.
 type Client struct {
 	Config
-	// Recent must be told of each access to a single message in a store.
-	Recent private.RecentBlocks
 	// slots limits the requests in flight to a standalone broker. It is nil in a cluster, where requests may wait for a
 	// leader.
 	slots chan struct{}
 	// In a cluster, these limit the requests of each kind. The meta group applies creations and updates one at a time.
 	reads, creations, updates limiter
 
-	local   localStreams
-	copying Locks                   // serializes the copying of each stream's configuration
-	leaders atomic.Pointer[leaders] // nil before ServeBatches
-	account string                  // a team's account, or empty for the logs' account
+	account string // a team's account, or empty for the logs' account
 }
 
 // In returns a Client for another account.
@@ -201,8 +193,6 @@ func (c *Client) StreamInfo(ctx context.Context, stream string) (*server.StreamI
 	}
 	ctx, cancel := context.WithTimeout(ctx, Timeout)
 	defer cancel()
-	// Repeating this request for hundreds of streams would delay their elections, so we wait with a cheaper one.
-	c.leaders.Load().query(ctx, stream, batchTimeout)
 	backoff := sys.Backoff{Min: 50 * time.Millisecond, Max: 400 * time.Millisecond}
 	for {
 		info, err := c.infoNow(ctx, stream)
@@ -256,23 +246,6 @@ func (c *Client) Streams(ctx context.Context, each func(*server.StreamInfo)) err
 	})
 }
 
-// Missing returns the streams that did not respond, by name. The value is the cluster's info if all of a stream's
-// brokers are offline, and otherwise nil.
-func (c *Client) Missing(ctx context.Context) (map[string]*server.StreamInfo, error) {
-	missing := map[string]*server.StreamInfo{}
-	err := c.pages(ctx, func(page *server.JSApiStreamListResponse) {
-		for _, name := range page.Missing {
-			missing[name] = nil
-		}
-		for _, info := range page.Streams {
-			if _, is := missing[info.Config.Name]; is {
-				missing[info.Config.Name] = info
-			}
-		}
-	})
-	return missing, err
-}
-
 func (c *Client) pages(ctx context.Context, each func(*server.JSApiStreamListResponse)) error {
 	// A list can take seconds in a cluster, so it cannot be retried quickly. First check with a short request that the
 	// meta leader responds.
@@ -296,20 +269,6 @@ func (c *Client) pages(ctx context.Context, each func(*server.JSApiStreamListRes
 // IsLast reports whether page is the last. Counting items does not work, because unresponsive streams are in the total
 // but on no page. Requesting them would wait another 4 s and return duplicates.
 func IsLast(page server.ApiPaged) bool { return page.Offset+page.Limit >= page.Total }
-
-// Names returns the names of all streams of the account.
-func (c *Client) Names(ctx context.Context) (names []string, err error) {
-	for {
-		var page server.JSApiStreamNamesResponse
-		if err := c.Read(ctx, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page); err != nil {
-			return nil, err
-		}
-		names = append(names, page.Streams...)
-		if len(page.Streams) == 0 || len(names) >= page.Total {
-			return names, nil
-		}
-	}
-}
 
 // HasCode reports whether err is a JetStream error with the given code.
 func HasCode(err error, code uint16) bool {

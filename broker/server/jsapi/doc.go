@@ -1,16 +1,12 @@
-// Package jsapi is the JetStream API client for an embedded server. On a standalone server it reads stores directly
-// through package private where possible.
+// Package jsapi is the JetStream API client for an embedded server. It also describes logs, as the streams that clients see.
 //
-//	info, err := api.Seen(ctx, "ORDERS@us-east")
+//	info, err := api.StreamInfo(ctx, "ORDERS@us-east")
 //	if jsapi.HasCode(err, jsapi.CodeStreamNotFound) { ... }
 //
 // # Rules
 //
 // Requests to endpoints that geomq intercepts for clients go through the system account (endpoints.go). After Create
 // and UpdateStream, call SyncConfiguration to make the change durable.
-//
-// In a cluster, StreamInfo and StoredInfo are expensive. Periodic work must use Current, Seen or Infos, which query the
-// leaders in batches (leaders.go).
 //
 // # Failure
 //

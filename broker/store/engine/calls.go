@@ -3,7 +3,6 @@ package engine
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -16,7 +15,7 @@ import (
 )
 
 const (
-	// Calls and replies are JSON. Each shard's own messages use its name as their lane.
+	// calls_codec.go has the format of calls and replies. Each shard's own messages use its name as their lane.
 	laneCalls   = "calls"
 	laneReplies = "replies"
 
@@ -98,8 +97,7 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 	replies := make(chan reply, 1)
 	e.pending.Store(sent.ID, replies)
 	defer e.pending.Delete(sent.ID)
-	data, _ := json.Marshal(&sent) // it is plain data
-	if !e.transport.send(broker, laneCalls, data) {
+	if !e.transport.send(broker, laneCalls, sent.encode()) {
 		return reply{}, fmt.Errorf("%w: too many requests wait for broker %s", ErrUnavailable, broker)
 	}
 	ticker := time.NewTicker(shard.TickInterval)
@@ -127,20 +125,19 @@ func (e *Engine) receiveCall(from string, data []byte) {
 	data = bytes.Clone(data) // decoding it here would delay the messages of Raft
 	e.tasks.start(func(ctx context.Context) {
 		var c call
-		if json.Unmarshal(data, &c) != nil {
+		if c.decode(data) != nil {
 			return
 		}
 		r, err := e.ask(ctx, e.cfg.Broker, &c)
 		r.ID = c.ID
 		r.Error = newRemoteError(err)
-		encoded, _ := json.Marshal(&r) // it is plain data
-		e.transport.send(from, laneReplies, encoded)
+		e.transport.send(from, laneReplies, r.encode())
 	})
 }
 
 func (e *Engine) receiveReply(data []byte) {
 	var r reply
-	if json.Unmarshal(data, &r) != nil {
+	if r.decode(bytes.Clone(data)) != nil {
 		return
 	}
 	if replies, found := e.pending.LoadAndDelete(r.ID); found {
@@ -256,6 +253,33 @@ func (e *Engine) locate(ctx context.Context, name string) (leader string, fence 
 	return "", 0, errNoLeader(name)
 }
 
+// search is a call of locate. Its fields are valid once done is closed.
+type search struct {
+	done   chan struct{}
+	leader string
+	err    error
+}
+
+// locateOnce is like locate, but concurrent callers share one survey. While a shard has no leader, all of its requests keep retrying.
+// With a survey each, they would delay the votes on a busy broker, and thereby prevent the election that they wait for.
+func (e *Engine) locateOnce(ctx context.Context, name string) (leader string, _ error) {
+	own := &search{done: make(chan struct{})}
+	stored, isRunning := e.searches.LoadOrStore(name, own)
+	if !isRunning {
+		own.leader, _, own.err = e.locate(ctx, name)
+		e.searches.Delete(name)
+		close(own.done)
+		return own.leader, own.err
+	}
+	running := stored.(*search)
+	select {
+	case <-running.done:
+		return running.leader, running.err
+	case <-ctx.Done():
+		return "", errNoLeader(name)
+	}
+}
+
 // forward makes one attempt to have the leader of c.Shard execute c.
 func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
 	if c.Op == opRead {
@@ -263,7 +287,7 @@ func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
 			return result, err
 		}
 	}
-	leader, _, err := e.locate(ctx, c.Shard)
+	leader, err := e.locateOnce(ctx, c.Shard)
 	if err != nil {
 		return reply{}, err
 	}

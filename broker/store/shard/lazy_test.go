@@ -1,10 +1,13 @@
 package shard
 
 import (
+	"errors"
 	"maps"
+	"path"
 	"slices"
 	"testing"
 
+	"geomq/broker/store/vfs"
 	"geomq/broker/store/vfs/vfstest"
 	"geomq/geo"
 )
@@ -97,6 +100,21 @@ func TestLostLazyEntriesMakePartsUnclean(t *testing.T) {
 	}
 }
 
+// The writeback of acknowledged entries fails, and the kernel drops their pages. The next process knows nothing of that.
+func TestLazyEntriesLostInThePageCacheMakePartsUnclean(t *testing.T) {
+	s, disk, o := openLazy(t, 1)
+	files := slices.DeleteFunc(disk.Files(), func(name string) bool { return path.Ext(name) != ".wal" })
+	name := slices.Max(files)
+	onDisk, err := vfs.ReadFile(disk, name)
+	check(t, err)
+	publish(t, s, orders, 1)
+	disk.Kill()
+	check(t, vfs.Replace(disk, name, onDisk))
+	if info, _ := openSolo(t, o).Part(orders); !info.Unclean {
+		t.Error("the part is clean, so it would reuse the offset of the lost entry")
+	}
+}
+
 func TestPeekSeesUncheckpointedPartsAndChangesNothing(t *testing.T) {
 	s, disk, o := openLazy(t, 1)
 	check(t, s.Checkpoint())
@@ -116,5 +134,25 @@ func TestPeekSeesUncheckpointedPartsAndChangesNothing(t *testing.T) {
 	}
 	if want := (map[geo.CommitLog]string{orders: "", later: "v"}); !maps.Equal(found, want) || !slices.Equal(disk.Files(), files) {
 		t.Errorf("found %v, want %v; the files were %q, and are %q", found, want, files, disk.Files())
+	}
+}
+
+func TestDiscardDropsTheBatchesThatWait(t *testing.T) {
+	s, _, _ := openLazy(t, 1)
+	publish(t, s, audit, 1)
+	var outcome error
+	w := s.Writer()
+	w.Lock()
+	w.Tail(audit).Append(message(2, "a", "m2"))
+	w.After(func(err error) { outcome = err })
+	w.Unlock()
+
+	s.Discard()
+	check(t, s.Process())
+	if !errors.Is(outcome, ErrUnknown) {
+		t.Errorf("the outcome is %v", outcome)
+	}
+	if next := inspect(s, audit, (*Tail).Next); next != 2 {
+		t.Errorf("the next offset is %d, want 2", next)
 	}
 }

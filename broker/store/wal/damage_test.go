@@ -73,7 +73,7 @@ func (d damageable) checkEveryByte() {
 // outdateMark leaves the mark as a power failure may: at the beginning of the newest file.
 func (f *fixture) outdateMark() {
 	e := encoder{codec: f.marks.codec}
-	mark{f.fileNumber(), 1}.encode(&e)
+	mark{number: f.fileNumber(), size: 1}.encode(&e)
 	f.disk.Corrupt(f.options.markPath(), 0, e.buffer)
 }
 
@@ -227,6 +227,43 @@ func TestUnreadableOrNewerFileIsNoLoss(t *testing.T) {
 	binary.LittleEndian.PutUint32(header[offsetHeaderCRC:], f.records.headerCRC(header, 0))
 	f.disk.Corrupt(f.options.logPath(1), 0, header)
 	wantError(ErrVersion)
+}
+
+// badPages fails every read of a file beyond an offset.
+type badPages struct {
+	vfs.FS
+	vfs.File
+	from int64
+}
+
+func (b badPages) Open(name string) (_ vfs.File, err error) {
+	b.File, err = b.FS.Open(name)
+	return b, err
+}
+
+func (b badPages) ReadAt(p []byte, offset int64) (int, error) {
+	if offset+int64(len(p)) > b.from {
+		return 0, syscall.EIO
+	}
+	return b.File.ReadAt(p, offset)
+}
+
+func TestUnreadablePagesAreALossOnlyAfterTheSyncedMark(t *testing.T) {
+	for _, synced := range []bool{false, true} {
+		f := newFixture(t, 1)
+		f.store(hardState{}, entries(1, 2, 1))
+		large := entries(3, 3, 1)
+		large[0].Data = make([]byte, 10_000)
+		must.NoError(t, f.Save(nil, large))
+		if synced {
+			must.NoError(t, f.Sync())
+		}
+		_, _, err := Open(options(badPages{FS: f.disk, from: 4096}), Position{})
+		loss, lost := errors.AsType[*LossError](err)
+		if err == nil || lost == synced || lost && len(loss.Salvaged) != 2 {
+			t.Errorf("synced %t: %v", synced, err)
+		}
+	}
 }
 
 func TestFormatIsStable(t *testing.T) {

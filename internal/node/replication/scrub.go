@@ -8,7 +8,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
@@ -117,6 +116,7 @@ func (c *Copy) scrubs() bool { return c.manager.ScrubLimiter != nil && !c.ID.Com
 // Scrub scrubs the log's sealed blocks until ctx is cancelled. It starts a new Scrubber after each pause, because a
 // rebuild invalidates the earlier results.
 func (c *Copy) Scrub(ctx context.Context) {
+	defer c.setScrubber(nil) // its findings would otherwise outlast the repair by the next leader
 	for c.scrubs() && ctx.Err() == nil {
 		asked := c.pauseRequested()
 		if !c.waitOutPause(ctx, ofScrub) {
@@ -127,32 +127,13 @@ func (c *Copy) Scrub(ctx context.Context) {
 
 // scrubOne runs one Scrubber.
 func (c *Copy) scrubOne(ctx context.Context) {
-	if broker.UsesEngine {
-		c.runScrubber(ctx, nil, sealRepairer{c})
-		return
-	}
-	var overlay *scrub.Overlay
-	opened := c.Task("load the patches of a log").Retry(ctx, scrubPollInterval, func() (err error) {
-		overlay, err = scrub.OpenOverlay(ctx, c.Store.Records.PatchesOf(c.ID))
-		return err
-	})
-	if !opened {
-		return
-	}
-	c.Store.Overlays.Put(c.ID, overlay)
-	c.runScrubber(ctx, overlay, c)
-}
-
-func (c *Copy) runScrubber(ctx context.Context, overlay *scrub.Overlay, repairer scrub.Repairer) {
 	mgr, stored := c.manager, storedLog{c.Store, c.ID, new(atomic.Uint64), new(atomic.Bool)}
 	codec, _ := mirror.ParseCodec(string(mgr.Settings.Current().Link.Compression)) // validated
 	scrubber := scrub.New(scrub.Config{
-		Log: c.ID, Region: c.Region, Held: stored, Overlay: overlay, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: repairer, Logger: c.Logger,
+		Log: c.ID, Region: c.Region, Held: stored, Others: c.others, RateLimiter: mgr.ScrubLimiter, Repairer: sealRepairer{c}, Logger: c.Logger,
 		Fetcher: scrub.Links{Log: c.ID, To: c.Region, Held: stored, Dialer: mgr.Tuning.Dialer(c.ID), Codec: codec, Heartbeat: mgr.Config.Link.Heartbeat},
 	})
-	c.mu.Lock()
-	c.scrubber = scrubber
-	c.mu.Unlock()
+	c.setScrubber(scrubber)
 	var reporting sync.WaitGroup
 	reporting.Go(func() { c.reportCorruption(ctx, scrubber) })
 	scrubber.Run(ctx)
@@ -178,6 +159,12 @@ func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 	}
 }
 
+func (c *Copy) setScrubber(scrubber *scrub.Scrubber) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.scrubber = scrubber
+}
+
 // lastScrubber returns the newest Scrubber, or nil.
 func (c *Copy) lastScrubber() *scrub.Scrubber {
 	c.mu.Lock()
@@ -187,7 +174,7 @@ func (c *Copy) lastScrubber() *scrub.Scrubber {
 
 // ShowScrub adds the scrubber's findings, and damage that could not be repaired, to log.
 func (c *Copy) ShowScrub(log *api.Log) {
-	c.showBlocks(log)
+	log.Lacking = geo.Union(log.Lacking, c.repairs.lastResult().left)
 	scrubber := c.lastScrubber()
 	if scrubber == nil {
 		return

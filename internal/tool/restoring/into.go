@@ -202,6 +202,9 @@ func (c Config) fill(ctx context.Context, nodes []*configs.Config, withLedger bo
 		return nil, err
 	}
 	found, err = c.restoreAll(ctx, brokers, streams, p)
+	if err == nil {
+		err = c.applyPatches(ctx, brokers[0], p)
+	}
 	if err != nil || !withLedger {
 		return found, err
 	}
@@ -240,7 +243,7 @@ func (c Config) open(ctx context.Context, nodes []*configs.Config) ([]*broker.Br
 				MaxPayload: int64(configs.LargestPayload), // the limit may have been lowered since a message was stored
 				MaxStore:   int64(cfg.Broker.MaxStore), Secret: secret, Users: listed, Log: c.Log,
 				Compressed: func(id geo.CommitLog) bool {
-					return slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == id.Log && l.Compress })
+					return !slices.ContainsFunc(cfg.Logs, func(l configs.Log) bool { return l.Name == id.Log && l.Uncompressed })
 				},
 			})
 		})
@@ -263,13 +266,11 @@ func (c Config) commit(data, stagingPath string) error {
 			return err
 		}
 	}
-	if broker.UsesEngine {
-		if err := os.Rename(logstore.Dir(stagingPath), logstore.Dir(data)); err != nil {
-			return err
-		}
-		if err := sys.Fsync(data); err != nil {
-			return err
-		}
+	if err := os.Rename(logstore.Dir(stagingPath), logstore.Dir(data)); err != nil {
+		return err
+	}
+	if err := sys.Fsync(data); err != nil {
+		return err
 	}
 	if err := os.Rename(filepath.Join(stagingPath, jetStreamDir), filepath.Join(data, jetStreamDir)); err != nil {
 		return err

@@ -30,7 +30,7 @@ func pick(brokers []string, id geo.CommitLog) string {
 	return brokers[(uint64(h.Sum32())+uint64(max(id.Queue, 0)))%uint64(len(brokers))]
 }
 
-// BrokerFor returns the broker on which to create a log, or "" if the server may choose.
+// BrokerFor returns the broker on which to create a log, or "" if the storage engine may choose.
 func (m *Manager) BrokerFor(ctx context.Context, id geo.CommitLog) string {
 	if log, _ := m.Configured.Named(id.Log); !m.Role.SharesStreams() || log.Mode != configs.ModeMultiMaster {
 		return ""
@@ -106,13 +106,10 @@ func (q *Queue) updateReachability(reachable []string) {
 	})
 }
 
-// TakeOver adopts a pinned queue that another broker opened. It announces the new location, and marks the tail as safe.
-func (q *Queue) TakeOver(ctx context.Context) error {
+// TakeOver adopts a pinned queue that another broker opened. It marks the tail as safe.
+func (q *Queue) TakeOver() error {
 	if !q.Pinned {
 		return nil
-	}
-	if err := q.Stored().Show(ctx); err != nil {
-		return err
 	}
 	if safe, _ := q.DataDir.Marker.TailSafe(q.ID.Stream()); safe {
 		return nil

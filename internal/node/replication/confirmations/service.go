@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -60,9 +60,9 @@ func New(shared *service.Shared) *Service {
 	}
 }
 
-// Confirmer returns the storage.Confirmer of a CommitLog, or nil if it cannot have the option. Other logs have one even
+// Confirmer returns the publish.Confirmer of a CommitLog, or nil if it cannot have the option. Other logs have one even
 // without the option, because a reload can enable it.
-func (s *Service) Confirmer(id geo.CommitLog) storage.Confirmer {
+func (s *Service) Confirmer(id geo.CommitLog) publish.Confirmer {
 	if !s.isConfirmable(id) {
 		return nil
 	}
@@ -119,7 +119,7 @@ func (s *Service) configure(q *queue) {
 	next := policy{
 		Confirm: log.Confirm,
 		others:  slices.DeleteFunc(slices.Clone(log.Regions), func(r geo.Region) bool { return r == s.region }),
-		flush:   log.Flush == configs.FlushSync,
+		flush:   log.ConfirmsSynced,
 		silence: max(missedHeartbeats*s.Configured.Link.Heartbeat, time.Second),
 	}
 	s.mu.RLock()

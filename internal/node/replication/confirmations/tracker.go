@@ -4,13 +4,13 @@ import (
 	"slices"
 	"time"
 
-	"geomq/broker/log/storage"
+	"geomq/broker/store/publish"
 	"geomq/configs"
 	"geomq/geo"
 )
 
 // maxHeldBytes limits the memory of a CommitLog's held acknowledgements. It is enough for about 80,000 of them. Messages
-// that are already in the stream's bounded queue are still stored and held.
+// that already wait for their commit are still stored and held.
 const maxHeldBytes = 16 << 20
 
 // policy is the configuration of a tracker.
@@ -47,7 +47,7 @@ type replica struct {
 }
 
 type heldAck struct {
-	storage.HeldAck
+	publish.HeldAck
 	at time.Time
 }
 
@@ -159,7 +159,7 @@ func (t *tracker) isAsync(now time.Time) bool {
 }
 
 // hold keeps an acknowledgement, unless it may be sent at once.
-func (t *tracker) hold(ack storage.HeldAck, now time.Time) (held bool) {
+func (t *tracker) hold(ack publish.HeldAck, now time.Time) (held bool) {
 	if t.isAsync(now) {
 		return false
 	}

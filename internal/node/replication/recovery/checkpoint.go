@@ -4,24 +4,10 @@ import (
 	"context"
 	"slices"
 
-	"geomq/broker"
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/node/service/logs"
 )
-
-// ConfigureUncleanBroker tells a clustered broker what its data directory may be missing.
-func ConfigureUncleanBroker(cfg *broker.Config, all []configs.Log, dataDir *checkpoint.DataDir) {
-	cfg.Copied = dataDir.Marker.Copied()
-	cfg.Strange = slices.ContainsFunc(all, func(l configs.Log) bool { return l.Mode != configs.ModeSync })
-	if !cfg.SyncAlways {
-		cfg.Noted = func(id geo.CommitLog) (seen, ceiling geo.Offset) {
-			checkpoint, _ := dataDir.Checkpoints.Checkpoint(id.Stream())
-			return checkpoint.Seen, checkpoint.Ceiling
-		}
-	}
-}
 
 // OutdatedStreams returns the region's own logs that may have messages which were deleted after this directory's state. Clients must not
 // read them until they have opened.
@@ -43,15 +29,7 @@ func (origin *Origin) checkClusterUnclean(ctx context.Context) (bool, error) {
 	if err != nil || who == "" {
 		return false, err
 	}
-	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), explainDoubt(who))
-}
-
-// explainDoubt explains a result of Doubt.
-func explainDoubt(who string) string {
-	if broker.UsesEngine {
-		return "most copies of " + who + " were lost or restored"
-	}
-	return who + " and others started after a power failure or a restore"
+	return true, origin.DataDir.Marker.MarkUnclean(origin.ID.Stream(), "most copies of "+who+" were lost or restored")
 }
 
 // MustReopen reports whether an open log that this node leads may have lost such entries. If so, Reopens reports it

@@ -108,20 +108,14 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 func (rec *recovery) run(ctx context.Context) error {
 	defer rec.origin.needsOperator.Store(false)
 	if rec.machine.UncleanReason() != "" {
-		// The gate blocks clients; the fence also blocks anything that JetStream itself could be made to deliver.
+		// The gate blocks new publishes; the fence also blocks those that have passed it.
 		rec.showStep("waits for its broker to store the messages in flight")
 		if _, err := rec.held.Fence(ctx); err != nil {
 			return err
 		}
 		if rec.origin.manager.Role.SharesStreams() {
 			rec.showStep("waits for the other brokers to send the entries that this one is missing")
-			// The other copies are about to be replaced, and may have entries that this one is missing. Recovery handles
-			// whatever is left.
-			_ = rec.origin.manager.Blocks.RepairBlocks(ctx, rec.origin.ID, nil)
-			rec.showStep("waits for the other brokers to replace their copies")
-		}
-		if err := rec.held.RenewCopies(ctx); err != nil {
-			return err
+			_ = rec.origin.manager.Repairer.RepairMissing(ctx, rec.origin.ID, nil) // the survey finds whatever is left
 		}
 		rec.reserveQueryTime()
 	}
@@ -156,12 +150,16 @@ func (rec *recovery) run(ctx context.Context) error {
 		case machine.WriteOff:
 			event, err = rec.writeOff(ctx, step)
 		case machine.Rebuild:
-			event, err = rec.repair(ctx, step)
+			if step.Diverged.First > 0 {
+				event, err = rec.rebuild(ctx, step)
+			} else {
+				event, err = rec.repair(ctx, step)
+			}
 		case machine.PutBack:
 			event, err = rec.putBack(ctx, step)
 		case machine.Open:
 			rec.reportWarnings()
-			rec.showStep("waits for the deletion records of other regions, and loads the message IDs of its deduplication window")
+			rec.showStep("waits for the deletion records of other regions")
 			return rec.admit(ctx)
 		}
 		if err == nil {

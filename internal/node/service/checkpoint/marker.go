@@ -237,16 +237,6 @@ func (m *Marker) path() string { return filepath.Join(m.dir, "running") }
 // Previous returns how the last run in the directory ended.
 func (m *Marker) Previous() Previous { return m.previous }
 
-// CacheID identifies the page cache of the directory, or is "" if that is unknown. Unsynced data lasts as long as this ID.
-func (m *Marker) CacheID() string {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if m.now.Boot == "" || m.now.Mount == "" {
-		return ""
-	}
-	return m.now.Boot + "/" + m.now.Mount
-}
-
 // TailSafe reports whether a log's tail is certain to hold everything acknowledged. If not, it also returns a
 // human-readable reason.
 func (m *Marker) TailSafe(stream string) (bool, string) {
@@ -350,11 +340,19 @@ func (m *Marker) NeedsRejoin() bool {
 	return m.now.NeedsRejoin
 }
 
-// Copied reports whether the directory has been found to be a copy, and MarkRejoined has not been called since.
+// Copied reports whether the directory has been found to be a copy, and neither MarkNotCopied nor MarkRejoined has been called since.
 func (m *Marker) Copied() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.now.Copied
+}
+
+// MarkNotCopied records that the broker's members of shards have given up the IDs that they had in the copy.
+func (m *Marker) MarkNotCopied() error {
+	if !m.Copied() {
+		return nil
+	}
+	return m.change(func(r *record) { r.Copied = false })
 }
 
 // MarkRejoined records that the node has learned the cluster's state, and the cluster what the node may be missing.

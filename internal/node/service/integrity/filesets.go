@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"path/filepath"
 
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/datadir"
+	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
 )
@@ -35,9 +37,14 @@ func (c *Checker) fileSets() []fileSet {
 	for _, path := range append(views, "buckets.json", "peers.json") {
 		sets = append(sets, fileSet{dir: data, names: []string{filepath.Base(path)}, valid: validJSON, optional: true})
 	}
+	converted := upgrade.InEngine(data)
 	for _, stream := range datadir.AllStreams(data) {
-		// A standalone broker copies a log's configuration before it uses it. An older copy could have fewer epochs.
-		if _, err := geo.ParseCommitLog(stream.Name()); err != nil || c.cfg.Clustered {
+		if converted && logstore.IsOwn(stream.Name()) { // it is about to be removed
+			continue
+		}
+		// A standalone broker of an earlier release had another copy of a log's configuration, which the conversion reads. A spare
+		// copy could have fewer epochs.
+		if _, notLog := geo.ParseCommitLog(stream.Name()); notLog != nil || c.cfg.Clustered {
 			sets = append(sets, fileSet{dir: string(stream), names: configurationFiles, valid: validServerFile(stream.Name())})
 		}
 		for _, dir := range stream.Consumers() {

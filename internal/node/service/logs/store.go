@@ -7,8 +7,8 @@ import (
 	"sync"
 
 	"geomq/broker"
-	"geomq/broker/log/storage"
-	"geomq/broker/log/streams"
+	"geomq/broker/log/logdef"
+	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
@@ -22,10 +22,8 @@ type Store struct {
 	Window     int
 	Configured Configured
 	Placement  Placement
-	Recovery   Recovery
 	Tails      Tails
 	Records    *Records
-	Overlays   overlays
 
 	controlDamage controlDamage
 	// deleting is held for reading while a replica has removed entries, and has yet to record that.
@@ -37,26 +35,21 @@ type Placement interface {
 	BrokerFor(context.Context, geo.CommitLog) string
 }
 
-// Recovery returns an error if a replica must not be created.
-type Recovery interface {
-	Creatable(geo.CommitLog) error
-}
-
 // Tails provides the cached extent of a log of this region, or nil for other regions' logs.
 type Tails interface {
 	TailOf(geo.CommitLog) *checkpoint.Tail
 }
 
-// Held implements mirror.Holder. The returned log has its patches applied.
+// Held implements mirror.Holder.
 func (s *Store) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldLog, error) {
 	held, err := s.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	if broker.UsesEngine && id.Compacted() { // a link would take damage for compaction
+	if id.Compacted() { // a link would take damage for compaction
 		held = held.Checked()
 	}
-	return s.Overlays.serve(id, held), nil
+	return held, nil
 }
 
 // Checked returns a Holder like s whose logs are those of Stored.Checked.
@@ -69,16 +62,16 @@ func (h checkedHolder) Held(ctx context.Context, id geo.CommitLog) (mirror.HeldL
 	if err != nil {
 		return nil, err
 	}
-	return h.store.Overlays.serve(id, held.Checked()), nil
+	return held.Checked(), nil
 }
 
-// Open implements mirror.Replicas. It removes the fillers that a session left if it was interrupted while making holes.
+// Open implements mirror.Replicas.
 func (s *Store) Open(ctx context.Context, id geo.CommitLog) (mirror.Replica, error) {
 	log, err := s.Lookup(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return log, log.RemoveFillers(ctx)
+	return log, nil
 }
 
 func (s *Store) Lookup(ctx context.Context, id geo.CommitLog) (Stored, error) {
@@ -96,10 +89,7 @@ func (s *Store) Of(log *broker.CommitLog) Stored { return Stored{CommitLog: log,
 
 // Create implements mirror.Replicas.
 func (s *Store) Create(ctx context.Context, id geo.CommitLog, first geo.Offset, epochs geo.Epochs) (mirror.Replica, error) {
-	if err := s.Recovery.Creatable(id); err != nil {
-		return nil, err
-	}
-	log, err := s.Broker.OpenReplica(ctx, streams.ReplicaConfig{
+	log, err := s.Broker.OpenReplica(ctx, logdef.ReplicaConfig{
 		ID: id, First: first, Epochs: epochs, Replicas: s.Configured.Copies(id.Log), History: s.Configured.History(id.Log), Home: s.Placement.BrokerFor(ctx, id),
 	})
 	if err != nil {
@@ -116,7 +106,7 @@ func Translate(err error) error {
 		return fmt.Errorf("%w: %w", mirror.ErrNoLog, err)
 	case errors.Is(err, jsapi.ErrFenced):
 		return fmt.Errorf("%w: %w", mirror.ErrFenced, err)
-	case errors.Is(err, storage.ErrSealed):
+	case errors.Is(err, logstore.ErrSealed):
 		return fmt.Errorf("%w: %w", mirror.ErrSealed, err)
 	case errors.As(err, &conflict):
 		return fmt.Errorf("%w: %w", mirror.ErrStream, err)
