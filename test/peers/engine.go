@@ -89,6 +89,7 @@ func startSyncedRegion(ctx context.Context, s *session, b binary, brokers int) (
 	topology := lab.Topology{Regions: []geo.Region{originRegion}, Brokers: brokers}
 	d, err := s.launch(ctx, b, lab.Options{Topology: topology, TLS: s.tls}, func(c *configs.Config) error {
 		c.Logs[0].Flush = configs.FlushSync
+		c.Logs[0].ConfirmsSynced = true // so the file names it, which 0.5.0 needs
 		return nil
 	})
 	if err != nil {

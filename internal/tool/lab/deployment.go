@@ -91,7 +91,11 @@ func (d *Deployment) configure(o Options) error {
 			program: d.program, file: filepath.Join(d.dir, c.Node+".yaml"), http: d.http,
 		}
 		d.Nodes = append(d.Nodes, n)
-		if err := WriteConfig(n.file, c); err != nil {
+		text, err := c.MarshalBrief(nil) // an earlier release would refuse the defaults of newer options
+		if err != nil {
+			return err
+		}
+		if err := sys.ReplaceFile(n.file, text); err != nil {
 			return err
 		}
 	}
