@@ -21,6 +21,11 @@ type pruner struct {
 	*Builder
 	pruned map[geo.CommitLog]pruned
 	busy   bool // the last run left a backlog
+
+	// survived has the highest offset of each log that was merged before a recovery of the view. A recovery moves the merge
+	// position back, and does not append the surviving entries again, so the view's last entry may never pass them.
+	survived map[geo.CommitLog]geo.Offset
+	skips    uint64 // the view's absent offsets when survived was set, in units of skipMargin
 }
 
 // pruned describes the removals of one log that have been applied to the view.
@@ -28,6 +33,7 @@ type pruned struct {
 	deletion    uint64     // last deletion number
 	provisional int        // number of provisional deletions
 	first       geo.Offset // all offsets before it
+	survivor    geo.Offset // likewise, among the survivors of a recovery
 	// unmerged holds the deleted offsets that merging has not passed. Their entries may be in flight, so they are removed
 	// later. Behind a paused link that may take hours, and must not delay the other deletions.
 	unmerged geo.Ranges
@@ -51,8 +57,19 @@ func (p *pruner) runOnce(ctx context.Context) error {
 		return err
 	}
 	s := search{gone: map[geo.CommitLog]geo.Ranges{}, next: map[geo.CommitLog]pruned{}}
+	if err := p.findSurvivors(ctx, extent); err != nil {
+		return err
+	}
 	for log, at := range merged {
 		if err := p.findRemoved(ctx, &s, log, at.Offset); err != nil {
+			return err
+		}
+	}
+	for log := range p.survived {
+		if _, found := merged[log]; found {
+			continue
+		}
+		if err := p.findRemoved(ctx, &s, log, 0); err != nil {
 			return err
 		}
 	}
@@ -62,6 +79,36 @@ func (p *pruner) runOnce(ctx context.Context) error {
 		}
 	}
 	p.pruned = s.next
+	return nil
+}
+
+// findSurvivors updates survived after a recovery. All removals are then applied again.
+func (p *pruner) findSurvivors(ctx context.Context, extent geo.Extent) error {
+	skips := (extent.Range().Len() - extent.Entries) / skipMargin
+	if skips == p.skips {
+		return nil
+	}
+	segments, err := p.segments(ctx, extent.Range())
+	if err != nil {
+		return err
+	}
+	survived := map[geo.CommitLog]geo.Offset{}
+	for _, segment := range segments {
+		last, err := p.lastEntry(ctx, geo.Extent{First: segment.First, Last: segment.Last})
+		if err != nil {
+			return err
+		}
+		vector, _, err := of(last)
+		if err != nil {
+			return err
+		}
+		for log, at := range vector {
+			survived[log] = max(survived[log], at.Offset)
+		}
+	}
+	p.survived = survived
+	p.skips = skips
+	clear(p.pruned)
 	return nil
 }
 
@@ -91,9 +138,10 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 		gone = geo.Union(gone, geo.Deleted(provisional))
 		known.provisional = len(provisional)
 	}
+	survivors := gone.Intersect(geo.Range{First: 1, Last: p.survived[log]})
 	gone = geo.Union(gone, known.unmerged)
 	known.unmerged = gone.Intersect(geo.Range{First: merged + 1, Last: ^geo.Offset(0)})
-	gone = gone.Intersect(geo.Range{First: 1, Last: merged})
+	gone = geo.Union(survivors, gone.Intersect(geo.Range{First: 1, Last: merged}))
 	if len(gone) > maxPruned {
 		known.backlog, gone = geo.Union(known.backlog, gone), nil
 	}
@@ -102,6 +150,10 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 	p.busy = p.busy || len(known.backlog) > 0
 	if first := min(extent.First, merged+1); first > max(known.first, 1) {
 		gone, known.first = gone.Add(geo.Range{First: 1, Last: first - 1}), first
+	}
+	if first := min(extent.First, p.survived[log]+1); first > max(known.survivor, 1) {
+		gone = gone.Add(geo.Range{First: 1, Last: first - 1})
+		known.survivor = first
 	}
 	s.next[log] = known
 	if len(gone) > 0 {
