@@ -147,26 +147,6 @@ func publishTimed(b *testing.B, js nats.JetStreamContext, messages []*nats.Msg, 
 	return time.Since(began)
 }
 
-// BenchmarkBesideASyncedLog publishes to an unsynced log, alternating between a broker without synced logs and one
-// with. It reports the median ratio of their throughput.
-func BenchmarkBesideASyncedLog(b *testing.B) {
-	var sides [2]nats.JetStreamContext
-	for i := range sides {
-		cfg := testConfig(b, "us-east")
-		cfg.SyncAlways, cfg.Lazy = i == 1, func(id geo.CommitLog) bool { return id == orders }
-		broker := openBroker(b, cfg)
-		openOrigin(b, broker)
-		sides[i] = publisher(b, broker)
-	}
-	messages, ratios := benchMessages(), make([]float64, b.N)
-	b.ResetTimer()
-	for i := range ratios {
-		ratios[i] = float64(publishTimed(b, sides[0], messages, 10_000)) / float64(publishTimed(b, sides[1], messages, 10_000))
-	}
-	slices.Sort(ratios)
-	b.ReportMetric(ratios[len(ratios)/2], "of-alone")
-}
-
 // BenchmarkPublishOne waits for each ack.
 func BenchmarkPublishOne(b *testing.B) {
 	for name, open := range publishers {

@@ -82,7 +82,7 @@ func TestRestartKeepsEverything(t *testing.T) {
 	for name, sync := range map[string]bool{"lazy": false, "sync always": true} {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig(t, "eu-west")
-			cfg.SyncAlways = sync
+			cfg.Lazy = func(geo.CommitLog) bool { return !sync }
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
 			appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 700))

@@ -51,10 +51,8 @@ type Config struct {
 	MaxStore int64
 	// Memory, if not nil, bounds the buffers for publishes and deliveries.
 	Memory *membudget.Budget
-	// SyncAlways syncs every entry to disk before it is acknowledged. A standalone server exempts the logs for which
-	// Lazy, if not nil, returns true.
-	SyncAlways bool
-	Lazy       func(geo.CommitLog) bool
+	// Lazy, if not nil, reports whether a log with one copy may acknowledge entries before they are synced.
+	Lazy func(geo.CommitLog) bool
 	// Compressed, if not nil, reports whether a log's chunks are compressed, as they are by default. A change applies when the log is opened.
 	Compressed func(geo.CommitLog) bool
 	// SyncStreams makes JetStream sync its streams, consumers and Raft logs before it acknowledges. It does not affect logs.

@@ -8,7 +8,7 @@ import (
 )
 
 // The result must be correct for any previous tail, and after a restart.
-func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
+func TestSkipLargeRange(t *testing.T) {
 	t.Parallel()
 	const through = 1_000_000
 	for name, c := range map[string]struct {
@@ -24,7 +24,6 @@ func TestSkipLargeRangeWithSyncAlways(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			cfg := testConfig(t, "eu-west")
-			cfg.SyncAlways = true
 			b := openBroker(t, cfg)
 			l := openReplica(t, b, 1)
 			appendAll(t, l, logstore.AppenderConfig{}, makeEntries(1, 10))

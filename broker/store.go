@@ -19,7 +19,7 @@ func storeConfig(b *Broker) logstore.Config {
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
-		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.isLazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
 	if b.roster != nil {
 		cfg.Roster = b.roster
@@ -29,10 +29,6 @@ func storeConfig(b *Broker) logstore.Config {
 		cfg.Elected = b.elected
 	}
 	return cfg
-}
-
-func (b *Broker) isLazy(id geo.CommitLog) bool {
-	return !b.cfg.SyncAlways || (b.cfg.Lazy != nil && b.cfg.Lazy(id))
 }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.

@@ -156,8 +156,6 @@ rocketmq: {enabled: true, secret: keys, accessKeys: [{key: a}]}`)
 		"config: {scrub: {rate: 1MiB}}":                                             false,
 		"config: {scrub: {rate: 0}}":                                                true,
 		"certificate: {crt: a, key: a, ca: b}":                                      false,
-		"logs: [{name: A, topics: [a], flush: ASYNC}]":                              true,
-		"logs: [{name: A, topics: [a], flush: sync}]":                               false,
 	}
 	// The reference lists the options of both kinds, and its own test compares it with the code.
 	rows := regexp.MustCompile(`(?m)^\| (reload|restart) \| (.*) \|$`).FindAllStringSubmatch(read(t, "../../docs/reference.md"), -1)

@@ -9,9 +9,10 @@ import (
 )
 
 // The flush policy in checkpoints and heartbeats determines what counts as lost after a power cut. It is per log,
-// except that a cluster flushes all logs or none.
+// except that a log with several copies in a cluster is always flushed.
 func TestFlushPolicyPerLog(t *testing.T) {
 	orders, clicks := configs.Log{Name: "ORDERS", Flush: configs.FlushSync}, configs.Log{Name: "CLICKS", Flush: configs.FlushAsync}
+	replicated := configs.Log{Name: "CLICKS", Flush: configs.FlushAsync, Mode: configs.ModeSync}
 	for _, c := range []struct {
 		log     geo.LogName
 		brokers int
@@ -20,10 +21,10 @@ func TestFlushPolicyPerLog(t *testing.T) {
 	}{
 		{"ORDERS", 1, []configs.Log{orders, clicks}, true},
 		{"CLICKS", 1, []configs.Log{orders, clicks}, false},
-		{"CLICKS", 3, []configs.Log{orders, clicks}, true},
+		{"CLICKS", 3, []configs.Log{orders, clicks}, false},
 		{"UNKNOWN", 1, []configs.Log{orders, clicks}, true},
-		{"UNKNOWN", 1, []configs.Log{clicks}, false},
-		{"CLICKS", 3, []configs.Log{clicks}, false},
+		{"UNKNOWN", 1, []configs.Log{clicks}, true},
+		{"CLICKS", 3, []configs.Log{replicated}, true},
 	} {
 		cfg := &configs.Config{Logs: c.logs, Broker: configs.Broker{Brokers: c.brokers}}
 		known := logs.Configured{Config: cfg, Logs: func() []configs.Log { return cfg.Logs }, Implicit: func() []configs.Log { return nil }}

@@ -100,7 +100,6 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	shut := slices.Concat(n.shared.Configured.Topics(), blocked)
 	cfg := brokerConfig(n.cfg, storageSecret, keys, n.credentials.Identity, shut, n.opts.BrokerLog)
 	cfg.NoOwn, cfg.Users = status.ClientStreamRefusal(n.cfg), n.users.Now()
-	cfg.SyncAlways = n.shared.Configured.SomeFlushed()
 	cfg.SyncStreams = n.cfg.Own.Flush == configs.FlushSync
 	cfg.SkipElection = true
 	cfg.Groups = assigned

@@ -109,14 +109,12 @@ Logs are left out: a checksum cannot distinguish a new log, which is reloaded, f
 {{- $all := list }}
 {{- range $number := untilStep 1 (int .here.brokers | add1 | int) 1 }}
 {{- $c := include "geomq.file" (dict "root" $.root "region" $.region "number" $number "here" $.here) | fromYaml }}
-{{- $sync := false }}
-{{- range $c.logs }}{{ $sync = or $sync (ne (toString .flush | trim | lower) "async") }}{{ end }}
 {{- $noScrub := regexMatch "^[0.]+[^0-9]*$" (toString ($c.scrub).rate) }}
 {{- range $section, $keys := dict "broker" (list "open_wait") "link" (list "credit" "frame" "compression" "host_congestion" "via") "own" (list "max_bytes") }}
 {{- range $keys }}{{ $_ := unset (get $c $section | default dict) . }}{{ end }}
 {{- if not (get $c $section) }}{{ $_ := unset $c $section }}{{ end }}
 {{- end }}
-{{- $all = append $all (list $sync $noScrub (omit $c "gossip" "gateway" "rocketmq" "disk" "scrub" "status" "alerts" "logs")) }}
+{{- $all = append $all (list $noScrub (omit $c "gossip" "gateway" "rocketmq" "disk" "scrub" "status" "alerts" "logs")) }}
 {{- end }}
 {{- toJson $all | sha256sum }}
 {{- end }}

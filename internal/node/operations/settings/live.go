@@ -50,9 +50,6 @@ func reloadable(running, file *configs.Config) *configs.Config {
 		}
 		more := next
 		more.Logs = append(slices.Clip(next.Logs), log)
-		if flushes(log) && !slices.ContainsFunc(running.Logs, flushes) { // the running broker does not flush synchronously
-			continue
-		}
 		if len(more.Validate()) == 0 { // otherwise it depends on a change that needs a restart
 			next.Logs = more.Logs
 		}
@@ -90,7 +87,7 @@ func withLogRegionsOf(running, file *configs.Config) []configs.Log {
 			next.Logs[at].Regions = log.Regions
 			next.Logs[at].MaxUnreplicated = log.MaxUnreplicated // like Confirm, it is limited by the number of regions
 			next.Logs[at].Confirm = log.Confirm
-			next.Logs[at].ConfirmsSynced = log.ConfirmsSynced && flushes(next.Logs[at])
+			next.Logs[at].ConfirmsSynced = log.ConfirmsSynced && next.Logs[at].Flush == configs.FlushSync
 		}
 	}
 	if len(next.Validate()) > 0 {
@@ -98,5 +95,3 @@ func withLogRegionsOf(running, file *configs.Config) []configs.Log {
 	}
 	return next.Logs
 }
-
-func flushes(log configs.Log) bool { return log.Flush == configs.FlushSync }

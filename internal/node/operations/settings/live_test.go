@@ -1,7 +1,6 @@
 package settings
 
 import (
-	"cmp"
 	"net/netip"
 	"os"
 	"reflect"
@@ -161,19 +160,17 @@ func TestNewLogWithDependenciesNeedsRestart(t *testing.T) {
 		log    configs.Log
 		change func(*configs.Config)
 	}{
-		"needs synchronous flushes":  {configs.Log{Flush: configs.FlushSync, Topics: []geo.Topic{"more.>"}}, func(*configs.Config) {}},
 		"needs a new region":         {configs.Log{Topics: []geo.Topic{"more.>"}, Regions: []geo.Region{"tokyo"}}, func(c *configs.Config) { c.Regions = append(c.Regions, "tokyo") }},
 		"needs another log's topics": {configs.Log{Topics: []geo.Topic{"orders.>"}}, func(c *configs.Config) { c.Logs[0].Topics = []geo.Topic{"old.>"} }},
 	} {
 		running, file := example(), example()
-		for i := range file.Logs {
+		for i := range file.Logs { // the new logs are the first with flush: sync
 			running.Logs[i].Flush = configs.FlushAsync
 			file.Logs[i].Flush = configs.FlushAsync
 		}
 		c.change(file)
 		c.log.Name = "MORE"
-		c.log.Flush = cmp.Or(c.log.Flush, configs.FlushAsync)
-		file.Logs = append(file.Logs, c.log, configs.Log{Name: "LAST", Flush: configs.FlushAsync, Topics: []geo.Topic{"last.>"}, Regions: []geo.Region{"us-east"}})
+		file.Logs = append(file.Logs, c.log, configs.Log{Name: "LAST", Topics: []geo.Topic{"last.>"}, Regions: []geo.Region{"us-east"}})
 		file.FillDefaults()
 		if problems := file.Validate(); len(problems) > 0 {
 			t.Fatal(name, problems)

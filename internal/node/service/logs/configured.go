@@ -91,23 +91,12 @@ func (c Configured) RecordCopies() int {
 	return c.Broker.Copies()
 }
 
-// Flushes reports whether entries of a log are synced to this node's disk before they are acknowledged. A cluster has
-// one policy for all logs, and an unconfigured log gets the strictest policy in use.
+// Flushes reports whether entries of a log are synced to this node's disk before they are acknowledged. A replicated shard
+// always syncs, and so does a log that is not configured.
 func (c Configured) Flushes(id geo.CommitLog) bool {
-	if !c.SomeFlushed() {
-		return false
-	}
 	log, known := c.Named(id.Log)
-	return c.Broker.Clustered() || !known || log.Flush == configs.FlushSync
-}
-
-// SomeFlushed reports whether any log must be synced to disk before entries are acknowledged. This is fixed when the
-// broker starts.
-func (c Configured) SomeFlushed() bool {
-	for i := range c.Config.Logs { // avoids copying: called every second for every log
-		if c.Config.Logs[i].Flush == configs.FlushSync {
-			return true
-		}
+	if !known || log.Flush == configs.FlushSync {
+		return true
 	}
-	return false
+	return c.Broker.Clustered() && c.CopiesOf(log) > 1
 }
