@@ -125,6 +125,24 @@ func (l *CommitLog) SetEpochs(ctx context.Context, epochs geo.Epochs) error {
 	return nil
 }
 
+// CutEpochs keeps only the first n epochs. It returns geo.ErrEpochs if the log has reached a later one.
+func (l *CommitLog) CutEpochs(ctx context.Context, n int) error {
+	err := l.change(ctx, func(info *server.StreamInfo) (server.StreamConfig, error) {
+		have := logdef.Extent(info)
+		if n >= len(have.Epochs) {
+			return info.Config, nil
+		}
+		if next := have.Epochs[n]; have.Last >= next.First {
+			return info.Config, fmt.Errorf("%w: it has entries of epoch %d", geo.ErrEpochs, next.Number)
+		}
+		return logdef.WithMetadata(info.Config, logdef.EpochsKey, have.Epochs[:n].String()), nil
+	})
+	if err != nil {
+		return fmt.Errorf("cut the epochs of %s: %w", l.id, err)
+	}
+	return nil
+}
+
 // Trim removes the entries before first and the seals of their blocks. It returns ErrBeyondEnd if first is beyond the
 // end, because that would skip future offsets.
 func (l *CommitLog) Trim(ctx context.Context, first geo.Offset) error {

@@ -4,7 +4,6 @@ package stores
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"net/http"
 	"os"
@@ -142,10 +141,7 @@ func TestSlowConversionKeepsAVolumeThatComesBack(t *testing.T) {
 	volume := d.dataOf(n) + ".volume"
 	must.NoError(t, os.Rename(d.dataOf(n), volume))
 	d.start(regions...)
-	// The queue is fetched from eu-west, and begins a new epoch. It cannot be fetched again until eu-west knows that epoch.
-	const queue = "CLICKS-2@us-east"
-	d.awaitOutput(n, queue+" is open at offset")
-	d.await("replicate the new epoch", func(ctx context.Context) error { return d.checkSameEpochs(ctx, queue) })
+	d.awaitOutput(n, "node is up")
 	n.process.Interrupt()
 
 	must.NoError(t, os.RemoveAll(d.dataOf(n)))
@@ -157,29 +153,6 @@ func TestSlowConversionKeepsAVolumeThatComesBack(t *testing.T) {
 	}
 	d.awaitOutput(n, "they are set aside")
 	d.awaitStreams(fixture, "EVENTS", "ORDERS", "CLICKS")
-}
-
-// checkSameEpochs fails unless both regions have the same number of epochs for a log.
-func (d *deployment) checkSameEpochs(ctx context.Context, log string) error {
-	var list struct {
-		Logs []struct {
-			Stream, Region string
-			Epochs         []epoch
-		}
-	}
-	if err := d.query(ctx, east, "log ls", &list); err != nil {
-		return err
-	}
-	counts := map[string]int{}
-	for _, l := range list.Logs {
-		if l.Stream == log {
-			counts[l.Region] = len(l.Epochs)
-		}
-	}
-	if counts[east] == 0 || counts[east] != counts[west] {
-		return fmt.Errorf("the numbers of epochs are %v", counts)
-	}
-	return nil
 }
 
 // JetStream would truncate the damaged file, so it cannot apply its Raft logs.

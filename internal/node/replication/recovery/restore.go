@@ -70,6 +70,11 @@ func (rec *recovery) pullBack(ctx context.Context, step machine.PullBack) (machi
 	if err := rec.held.BeginRestore(ctx, step.Through+restoreSlack); err != nil {
 		return nil, err
 	}
+	if step.KeepEpochs > 0 {
+		if err := rec.held.CutEpochs(ctx, step.KeepEpochs); err != nil {
+			return nil, err
+		}
+	}
 	if step.Table != nil {
 		if err := rec.jump(ctx, last, step); err != nil {
 			return nil, err

@@ -41,6 +41,9 @@ type (
 		// First−1 and there is nothing to fetch.
 		Table          geo.Epochs
 		First, Through geo.Offset
+		// KeepEpochs, if not 0, is the number of epochs to which the caller first cuts the log's table. The log has not reached
+		// the others, and a link refuses a holder that lacks them. The next NewEpoch records them again.
+		KeepEpochs int
 		description
 	}
 	// NewEpoch means to move Retire to the ledger, record Table, and skip Skip, in this order. The log must be

@@ -78,6 +78,9 @@ func (m *Machine) awaited() []*holder {
 // a lost tail.
 func (m *Machine) evaluate() {
 	m.table = m.own.Epochs
+	if n := len(m.table); len(m.uncut) > n && m.uncut.Extends(m.table) && m.own.Last < m.uncut[n].First {
+		m.table = m.uncut
+	}
 	for _, h := range m.holders {
 		h.conflict = ""
 		if h.agrees() {

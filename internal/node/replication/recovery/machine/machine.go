@@ -30,6 +30,8 @@ type Machine struct {
 	uncleanReason string
 	// table is the longest epoch table that is consistent with the origin's.
 	table geo.Epochs
+	// uncut is the origin's table before a PullBack with KeepEpochs.
+	uncut geo.Epochs
 	// decided is the table of the last NewEpoch.
 	decided geo.Epochs
 	// made is set once that decision has been executed.
@@ -242,7 +244,16 @@ func (m *Machine) pulledBack(e PulledBack) {
 		return
 	}
 	m.pulled = true
-	m.setOwn(e.Own)
+	m.setPulled(e.Own)
+}
+
+// setPulled records the extent of the origin's log after a pull, and remembers the epochs that the pull has cut.
+func (m *Machine) setPulled(own geo.Extent) {
+	before := m.own.Epochs
+	m.setOwn(own)
+	if len(before) > max(len(m.own.Epochs), len(m.uncut)) {
+		m.uncut = before
+	}
 }
 
 // pullFailed excludes a holder, permanently or until it responds again. A holder that made progress is retried.
@@ -253,7 +264,7 @@ func (m *Machine) pullFailed(e PullFailed) {
 	}
 	progress := e.Own.Last > m.own.Last
 	m.pulled = m.pulled || progress
-	m.setOwn(e.Own)
+	m.setPulled(e.Own)
 	switch {
 	case h == nil:
 	case e.Contradicts:

@@ -45,6 +45,7 @@ func TestRecoveryNeverReusesOffsets(t *testing.T) {
 			"restore":   w.restore,
 			"rollback":  w.rollback,
 			"wipe":      w.wipe,
+			"replace":   w.replaceDisk,
 			"hole+":     w.hole,
 			"hole":      w.hole,
 			"":          func(*rapid.T) {},
@@ -170,6 +171,19 @@ func (w *world) rollback(t *rapid.T) {
 func (w *world) wipe(t *rapid.T) {
 	w.open, w.unsure = false, true
 	w.disk = &disk{log: &stored{region: "us-east"}}
+	w.run(t)
+}
+
+// replaceDisk loses the only copy of a queue in a cluster, whose other brokers keep its epochs and the bound on its offsets.
+func (w *world) replaceDisk(t *rapid.T) {
+	if !w.open {
+		return
+	}
+	empty := &stored{region: "us-east"}
+	empty.create(1, w.log.table)
+	w.open, w.unsure = false, true
+	w.brittle = true // the table may name entries that no region has
+	w.disk = &disk{log: empty, note: w.note}
 	w.run(t)
 }
 
@@ -361,7 +375,19 @@ func (w *world) pull(t *rapid.T, d PullBack) Event {
 		from.up, w.brittle = false, true
 		return PullFailed{Region: from.region, Reason: "lost", Own: w.log.extent()}
 	}
+	if d.KeepEpochs > 0 {
+		if dropped := w.log.table[d.KeepEpochs]; w.log.last >= dropped.First {
+			t.Fatalf("epoch %d is dropped although the log has reached it: %s", dropped.Number, w)
+		}
+		w.log.table = w.log.table[:d.KeepEpochs:d.KeepEpochs]
+	}
+	if len(from.table) < len(w.log.table) {
+		t.Fatalf("a link refuses %s, which lacks an epoch: %s", from.region, w)
+	}
 	if d.First > w.log.last+1 {
+		if !d.Table.Extends(w.log.table) {
+			t.Fatalf("%s does not extend the log's epochs: %s", d.Table, w)
+		}
 		if w.log.last >= w.trimmed && len(w.log.entries) > 0 && !w.amnesia {
 			t.Fatalf("entries that retention would have kept are dropped for %d: %s", d.First, w)
 		}

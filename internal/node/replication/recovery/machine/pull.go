@@ -32,9 +32,14 @@ func (m *Machine) pullBack() (PullBack, bool) {
 	})
 	pull := PullBack{First: m.start(ahead[0]), Through: through}
 	ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return m.start(h) > pull.First })
+	table := ahead[0].extent.Epochs
 	if pull.First > next {
-		pull.Table = begun(ahead[0].extent.Epochs, pull.First)
-		ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return len(h.extent.Epochs) < len(pull.Table) })
+		table = begun(table, pull.First)
+		pull.Table = table
+		ahead = slices.DeleteFunc(ahead, func(h *holder) bool { return len(h.extent.Epochs) < len(table) })
+	}
+	if len(table) < len(m.own.Epochs) {
+		pull.KeepEpochs = len(table)
 	}
 	pull.From, pull.description = regions(ahead), m.describePullBack(ahead, pull)
 	return pull, true

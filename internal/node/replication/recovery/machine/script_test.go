@@ -162,6 +162,9 @@ func describe(decision Decision) (do string) {
 		do = fmt.Sprintf("compare %v with %s", d.Range, d.Region)
 	case PullBack:
 		do = fmt.Sprintf("fetch %d…%d from %v", d.First, d.Through, d.From)
+		if d.KeepEpochs > 0 {
+			do += fmt.Sprintf(" after cutting the epochs to %d", d.KeepEpochs)
+		}
 		if d.Table != nil {
 			do += fmt.Sprintf(" into an emptied stream of epochs %s", d.Table)
 		}
