@@ -32,7 +32,7 @@ type receipt struct {
 }
 
 func (c *conversion) writeReceipt(r *round, p *plan) error {
-	own := receipt{Round: r.id, Settled: !p.mayLackTails}
+	own := receipt{Round: r.id, Settled: !p.mayBeTruncated}
 	isOwn := func(s *streamCopy) bool { return s.Broker == c.cfg.Broker }
 	for _, name := range p.names() {
 		if slices.ContainsFunc(p.copies[name], isOwn) {

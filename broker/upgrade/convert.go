@@ -377,7 +377,7 @@ func (c *conversion) applyPatches(ctx context.Context, p *plan) error {
 func (c *conversion) prepare(p *plan) error {
 	for _, source := range c.sources(p) {
 		id, notLog := geo.ParseLogOrView(source.Name)
-		if notLog != nil || !p.lacksTail(source.Name) {
+		if notLog != nil || !p.isTruncated(source.Name) {
 			continue
 		}
 		if err := c.cfg.reportTailLost(id); err != nil {

@@ -28,12 +28,12 @@ type plan struct {
 	// copies has the usable copies of each stream, the best one first.
 	copies  map[string][]*streamCopy
 	cursors map[string][][]byte // by log
-	// mayLackTails is set if the replicated streams may have acknowledged entries that are only in their Raft logs.
-	mayLackTails bool
+	// mayBeTruncated is set if the replicated streams may have acknowledged entries that are only in their Raft logs.
+	mayBeTruncated bool
 }
 
-func newPlan(inventories map[string]*inventory, mayLackTails bool) (*plan, error) {
-	p := &plan{copies: map[string][]*streamCopy{}, cursors: map[string][][]byte{}, mayLackTails: mayLackTails}
+func newPlan(inventories map[string]*inventory, mayBeTruncated bool) (*plan, error) {
+	p := &plan{copies: map[string][]*streamCopy{}, cursors: map[string][][]byte{}, mayBeTruncated: mayBeTruncated}
 	for _, v := range inventories {
 		for _, c := range v.copies {
 			p.copies[c.Name] = append(p.copies[c.Name], c)
@@ -130,7 +130,7 @@ func (p *plan) sealsOf(log string) *streamCopy {
 func (p *plan) journalImage(name string) logstore.Image {
 	best := p.copies[name][0]
 	image := logstore.Image{Config: logstore.AuxiliaryConfig(name), Created: best.Created, Offsets: best.Offsets, Damaged: best.Damaged}
-	if p.lacksTail(name) || p.mayLackTails { // the node must report it, and not reuse the sequences
+	if p.isTruncated(name) || p.mayBeTruncated { // the node must report it, and not reuse the sequences
 		lost := geo.Range{First: best.Offsets.Last + 1, Last: max(best.End, best.Offsets.Last+1)}
 		image.Offsets.Last = lost.Last
 		image.Damaged = image.Damaged.Add(lost)
@@ -138,8 +138,8 @@ func (p *plan) journalImage(name string) logstore.Image {
 	return withVersion(image, best)
 }
 
-// lacksTail reports whether the newest messages of a stream are known to be missing from all copies.
-func (p *plan) lacksTail(name string) bool {
+// isTruncated reports whether the newest messages of a stream are known to be missing from all copies.
+func (p *plan) isTruncated(name string) bool {
 	copies := p.copies[name]
 	last := copies[0].Offsets.Last
 	endsEarly := slices.ContainsFunc(copies, func(c *streamCopy) bool { return c.End > last })
@@ -158,7 +158,7 @@ func (p *plan) logImage(name string, unclean bool) (logstore.Image, error) {
 	image := logstore.Image{Config: newest.Config, Created: best.Created, Offsets: best.Offsets, Unclean: unclean}
 	image.Damaged = geo.Minus(best.Damaged, explained(&newest.Config))
 	if role, _ := logdef.RoleOf(&image.Config); role == logdef.Origin {
-		image.Unclean = unclean || p.lacksTail(name) || (p.mayLackTails && image.Config.Replicas > 1)
+		image.Unclean = unclean || p.isTruncated(name) || (p.mayBeTruncated && image.Config.Replicas > 1)
 	}
 	stored, err := cursors.DecodeStored(best.Created, p.cursors[name])
 	for _, c := range consumersOf(copies) {

@@ -29,13 +29,13 @@ func (b *oldBroker) snapshot() (data string) {
 }
 
 // planOf returns the plan for the brokers a, b and so on, which have these data directories.
-func planOf(t *testing.T, mayLackTails bool, directories ...string) *plan {
+func planOf(t *testing.T, mayBeTruncated bool, directories ...string) *plan {
 	inventories := map[string]*inventory{}
 	for i, data := range directories {
 		cfg := &Config{Data: data, Broker: string(rune('a' + i)), Conversion: Conversion{Log: discard}}
 		inventories[cfg.Broker] = must.Get(takeInventory(t.Context(), cfg))(t)
 	}
-	return must.Get(newPlan(inventories, mayLackTails))(t)
+	return must.Get(newPlan(inventories, mayBeTruncated))(t)
 }
 
 func replaceIn(t *testing.T, data, stream, file, old, replacement string) {
@@ -103,9 +103,9 @@ func TestJournalEndsInDamageIfItsRaftLogWasNotApplied(t *testing.T) {
 	b.create(ledger, "journal", "geomq.j.*")
 	b.publish("geomq.j.a", "1")
 	data := b.snapshot()
-	for mayLackTails, want := range map[bool]geo.Ranges{false: nil, true: {{First: 2, Last: 2}}} {
-		if image := planOf(t, mayLackTails, data).journalImage(ledger); !slices.Equal(image.Damaged, want) {
-			t.Errorf("if mayLackTails is %t, the damage is %v", mayLackTails, image.Damaged)
+	for mayBeTruncated, want := range map[bool]geo.Ranges{false: nil, true: {{First: 2, Last: 2}}} {
+		if image := planOf(t, mayBeTruncated, data).journalImage(ledger); !slices.Equal(image.Damaged, want) {
+			t.Errorf("if mayBeTruncated is %t, the damage is %v", mayBeTruncated, image.Damaged)
 		}
 	}
 }

@@ -88,3 +88,19 @@ func (s *Store) checkOverlap(id geo.CommitLog, before, next *server.StreamConfig
 	}
 	return nil
 }
+
+// Queued returns the size of the publishes that wait for their commit at this broker.
+func (s *Store) Queued() int64 {
+	if e := s.engine.Load(); e != nil {
+		return e.Queued()
+	}
+	return 0
+}
+
+// DiscardQueued drops the publishes to single copies that wait for the disk, without a reply. Other changes that wait with them
+// fail with a temporary error.
+func (s *Store) DiscardQueued() {
+	if e := s.engine.Load(); e != nil {
+		e.DiscardQueued()
+	}
+}

@@ -41,19 +41,3 @@ func withinDisk(dir string, cfg engine.Config) (engine.Config, error) {
 
 // MakeRoom releases the reserved space in a data directory if its disk is full. Call it before the first write of a start.
 func MakeRoom(data string) error { return engine.ReleaseBallastIfFull(vfs.OS(Dir(data))) }
-
-// Queued returns the size of the publishes that wait for their commit at this broker.
-func (s *Store) Queued() int64 {
-	if e := s.engine.Load(); e != nil {
-		return e.Queued()
-	}
-	return 0
-}
-
-// DiscardQueued drops the publishes to single copies that wait for the disk, without a reply. Other changes that wait with them
-// fail with a temporary error.
-func (s *Store) DiscardQueued() {
-	if e := s.engine.Load(); e != nil {
-		e.DiscardQueued()
-	}
-}

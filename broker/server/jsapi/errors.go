@@ -14,7 +14,7 @@ import (
 var (
 	// ErrSilent stops an Appender if the outcome of a write is unknown. Resynchronise from
 	// Extent and open a new one.
-	ErrSilent = errors.New("server stopped responding")
+	ErrSilent = errors.New("the write was not acknowledged, and may have been stored")
 	// ErrClosed is returned by a Broker, Reader or Appender after Close.
 	ErrClosed = errors.New("closed")
 	// ErrConflict is returned, as a *ConflictError, if a stream of the log's name exists with a different
@@ -25,7 +25,7 @@ var (
 	ErrFenced = errors.New("stream does not end at the expected offset")
 	// ErrRefused stops an Appender whose entry the storage engine rejected. The wrapping error has the reason, which may be
 	// temporary.
-	ErrRefused = errors.New("server refused the entries")
+	ErrRefused = errors.New("the storage engine refused the write")
 )
 
 // ConflictError is ErrConflict with a description of each difference.

@@ -1,18 +1,14 @@
 package restoring
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"iter"
-	"maps"
 	"slices"
-	"time"
 
 	"geomq/broker"
 	"geomq/broker/log/snapshot"
-	"geomq/geo"
 	"geomq/geo/entry"
 )
 
@@ -109,10 +105,6 @@ func (c Config) compare(ctx context.Context, brokers []*broker.Broker, s *stream
 // compareMessages reads the backup again only if the checksums differ.
 func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives, s *stream) (expected, unexpected []string, err error) {
 	got := checksum{form: s.written.form}
-	digest := func(m *entry.Entry) entry.Digest {
-		digest, _ := got.digest(m) // restoreAll reports the messages that cannot be decoded
-		return digest
-	}
 	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), func(m *entry.Entry) error {
 		got.add(m)
 		return nil
@@ -120,75 +112,16 @@ func (c Config) compareMessages(ctx context.Context, restored *snapshot.Archives
 	if err != nil || got.sum == s.written.sum {
 		return nil, nil, err
 	}
-	const missing, altered, added = "missing", "altered", "not in the backup"
-	counts, spans := map[string]int{}, map[string]geo.Range{}
-	note := func(reason string, o geo.Offset) {
-		counts[reason]++
-		span := spans[reason]
-		spans[reason] = geo.Range{First: min(cmp.Or(span.First, o), o), Last: max(span.Last, o)}
-	}
-	// An entry that a compacted log lacks is missing, unless a newer entry with its key follows.
-	absent := map[string][]geo.Offset{}
-	aged := uint64(0)
 	next, stop := iter.Pull2(c.messages(ctx, s))
 	defer stop()
-	want, failed, more := next()
-	// skipTo accounts for the messages of the backup before an offset, which the restored stream lacks.
-	skipTo := func(o geo.Offset) error {
-		for ; more && failed == nil && want.Offset < o; want, failed, more = next() {
-			switch id, isLog := s.Log(); {
-			case digest(want) == entry.Digest{}:
-			case isLog && id.Compacted():
-				key := got.subject(want)
-				absent[key] = append(absent[key], want.Offset)
-			case isLog:
-				note(missing, want.Offset)
-			case s.settings.MaxAge() > 0 && time.Since(want.When()) >= s.settings.MaxAge():
-				aged++
-			default:
-				note(cmp.Or(s.settings.RemovalReason(want), missing), want.Offset)
-			}
-		}
-		return failed
-	}
-	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), func(m *entry.Entry) error {
-		if err := skipTo(m.Offset); err != nil {
-			return err
-		}
-		if !more || want.Offset > m.Offset {
-			note(added, m.Offset)
-			return nil
-		}
-		if digest(want) != digest(m) {
-			note(altered, m.Offset)
-		}
-		if len(absent) > 0 {
-			key := got.subject(m)
-			for _, o := range absent[key] {
-				note("superseded by newer entries with their keys", o)
-			}
-			delete(absent, key)
-		}
-		want, failed, more = next()
-		return nil
-	})
+	diff := newMessageDiff(s, next)
+	err = restored.Messages(ctx, s.Team, s.Name, s.Range(), diff.add)
 	if err == nil {
-		err = skipTo(s.Last + 1)
-	}
-	for _, offsets := range absent {
-		for _, o := range offsets {
-			note(missing, o)
-		}
+		err = diff.skipTo(s.Last + 1)
 	}
 	if s.Role == "" { // more may have expired during the restore
-		s.expired = max(s.expired, aged)
+		s.expired = max(s.expired, diff.expired)
 	}
-	for _, reason := range slices.Sorted(maps.Keys(counts)) {
-		if reason == missing || reason == altered || reason == added {
-			unexpected = append(unexpected, fmt.Sprintf("messages %s: %d, in sequences %s", reason, counts[reason], spans[reason]))
-		} else {
-			expected = append(expected, fmt.Sprintf("%d of %d messages were removed, in sequences %s: %s", counts[reason], s.Messages, spans[reason], reason))
-		}
-	}
+	expected, unexpected = diff.report()
 	return expected, unexpected, err
 }
