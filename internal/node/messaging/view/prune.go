@@ -21,11 +21,6 @@ type pruner struct {
 	*Builder
 	pruned map[geo.CommitLog]pruned
 	busy   bool // the last run left a backlog
-
-	// survived has the highest offset of each log that was merged before a recovery of the view. A recovery moves the merge
-	// position back, and does not append the surviving entries again, so the view's last entry may never pass them.
-	survived map[geo.CommitLog]geo.Offset
-	skips    uint64 // the view's absent offsets when survived was set, in units of skipMargin
 }
 
 // pruned describes the removals of one log that have been applied to the view.
@@ -33,9 +28,9 @@ type pruned struct {
 	deletion    uint64     // last deletion number
 	provisional int        // number of provisional deletions
 	first       geo.Offset // all offsets before it
-	survivor    geo.Offset // likewise, among the survivors of a recovery
-	// unmerged holds the deleted offsets that merging has not passed. Their entries may be in flight, so they are removed
-	// later. Behind a paused link that may take hours, and must not delay the other deletions.
+	merged      geo.Offset // the merge position of the last run
+	// unmerged holds the removed offsets that merging has not passed. Their entries may be in flight, so they are searched
+	// for again later. Behind a paused link that may take hours, and must not delay the other deletions.
 	unmerged geo.Ranges
 	// backlog holds the offsets of large deletions, such as all known ones after a start, that are not applied yet.
 	// Working through it in parts keeps it from delaying new deletions.
@@ -57,19 +52,14 @@ func (p *pruner) runOnce(ctx context.Context) error {
 		return err
 	}
 	s := search{gone: map[geo.CommitLog]geo.Ranges{}, next: map[geo.CommitLog]pruned{}}
-	if err := p.findSurvivors(ctx, extent); err != nil {
-		return err
+	// After a recovery, the view may have entries of a log that its merge position does not name.
+	for _, log := range p.Logs {
+		if _, found := merged[log]; !found {
+			merged[log] = At{}
+		}
 	}
 	for log, at := range merged {
 		if err := p.findRemoved(ctx, &s, log, at.Offset); err != nil {
-			return err
-		}
-	}
-	for log := range p.survived {
-		if _, found := merged[log]; found {
-			continue
-		}
-		if err := p.findRemoved(ctx, &s, log, 0); err != nil {
 			return err
 		}
 	}
@@ -82,39 +72,14 @@ func (p *pruner) runOnce(ctx context.Context) error {
 	return nil
 }
 
-// findSurvivors updates survived after a recovery. All removals are then applied again.
-func (p *pruner) findSurvivors(ctx context.Context, extent geo.Extent) error {
-	skips := (extent.Range().Len() - extent.Entries) / skipMargin
-	if skips == p.skips {
-		return nil
-	}
-	segments, err := p.segments(ctx, extent.Range())
-	if err != nil {
-		return err
-	}
-	survived := map[geo.CommitLog]geo.Offset{}
-	for _, segment := range segments {
-		last, err := p.lastEntry(ctx, geo.Extent{First: segment.First, Last: segment.Last})
-		if err != nil {
-			return err
-		}
-		vector, _, err := of(last)
-		if err != nil {
-			return err
-		}
-		for log, at := range vector {
-			survived[log] = max(survived[log], at.Offset)
-		}
-	}
-	p.survived = survived
-	p.skips = skips
-	clear(p.pruned)
-	return nil
-}
-
-// findRemoved adds to s the merged entries that a log no longer has.
+// findRemoved adds to s the entries that a log no longer has. That includes those beyond the merge position: a recovery moves
+// the position back, and keeps the later entries that have survived.
 func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, merged geo.Offset) error {
-	known, gone := p.pruned[log], geo.Ranges(nil)
+	known := p.pruned[log]
+	if merged < known.merged { // an entry that is merged again may be in flight
+		known = pruned{}
+	}
+	known.merged = merged
 	held, err := p.Holder.Held(ctx, log)
 	if errors.Is(err, mirror.ErrNoLog) { // it is being rebuilt, or was removed
 		s.next[log] = known
@@ -131,30 +96,30 @@ func (p *pruner) findRemoved(ctx context.Context, s *search, log geo.CommitLog, 
 	if err != nil {
 		return err
 	}
-	if gone, known.deletion, err = deleted(ctx, held, known.deletion); err != nil {
+	gone, deletion, err := deleted(ctx, held, known.deletion)
+	if err != nil {
 		return err
 	}
+	known.deletion = deletion
 	if len(provisional) != known.provisional {
 		gone = geo.Union(gone, geo.Deleted(provisional))
 		known.provisional = len(provisional)
 	}
-	survivors := gone.Intersect(geo.Range{First: 1, Last: p.survived[log]})
-	gone = geo.Union(gone, known.unmerged)
-	known.unmerged = gone.Intersect(geo.Range{First: merged + 1, Last: ^geo.Offset(0)})
-	gone = geo.Union(survivors, gone.Intersect(geo.Range{First: 1, Last: merged}))
+	if extent.First > max(known.first, 1) {
+		gone = gone.Add(geo.Range{First: 1, Last: extent.First - 1})
+		known.first = extent.First
+	}
+	passed := known.unmerged.Intersect(geo.Range{First: 1, Last: merged})
+	known.unmerged = geo.Union(gone, known.unmerged).Intersect(geo.Range{First: merged + 1, Last: ^geo.Offset(0)})
+	gone = geo.Union(gone, passed)
 	if len(gone) > maxPruned {
-		known.backlog, gone = geo.Union(known.backlog, gone), nil
+		known.backlog = geo.Union(known.backlog, gone)
+		gone = nil
 	}
 	n := min(len(known.backlog), maxPruned)
-	gone, known.backlog = geo.Union(gone, known.backlog[:n]), known.backlog[n:]
+	gone = geo.Union(gone, known.backlog[:n])
+	known.backlog = known.backlog[n:]
 	p.busy = p.busy || len(known.backlog) > 0
-	if first := min(extent.First, merged+1); first > max(known.first, 1) {
-		gone, known.first = gone.Add(geo.Range{First: 1, Last: first - 1}), first
-	}
-	if first := min(extent.First, p.survived[log]+1); first > max(known.survivor, 1) {
-		gone = gone.Add(geo.Range{First: 1, Last: first - 1})
-		known.survivor = first
-	}
 	s.next[log] = known
 	if len(gone) > 0 {
 		s.gone[log] = gone
