@@ -45,9 +45,6 @@ type generated struct {
 	binary        string            // that start runs
 	terminatesTLS bool              // at the gateways
 	passwords     map[string]string // by user
-
-	// mayLose is set while a fault can lose acknowledged messages. awaitHealthy then accepts such reports.
-	mayLose bool
 }
 
 // daemon is a node or a gateway of a generated deployment.
@@ -266,9 +263,6 @@ func (g *generated) checkHealth() error {
 		} else if r.Configured && (r.Standing.State != states.Up || r.Standing.Since.IsZero()) {
 			errs = append(errs, fmt.Errorf("%s has not joined, or is not up: %s", r.Name, r.Standing))
 		}
-	}
-	if g.mayLose && strings.Contains(out, possibleLoss) {
-		errs = append(errs, g.try("log", "accept-loss", "--yes"))
 	}
 	if len(st.Gateways) != 2 {
 		errs = append(errs, fmt.Errorf("status lists the gateways %v", st.Gateways))

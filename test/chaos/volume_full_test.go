@@ -8,10 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
-	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -28,7 +25,8 @@ func TestSlowVolumeLab(t *testing.T) {
 	}
 }
 
-// All volumes of a region that `geomq init` has generated fail while replication lags, and are mounted again.
+// All volumes of a region that `geomq init` has generated fail while replication lags, and are mounted again. Every
+// acknowledged message was on disk, so none is lost, and the status raises no alarm.
 func TestSlowGeneratedRegionSurvivesFailedVolumes(t *testing.T) {
 	needLoopDevices(t)
 	for origin, replica := range map[string]string{"west": "east", "east": "west"} {
@@ -37,47 +35,33 @@ func TestSlowGeneratedRegionSurvivesFailedVolumes(t *testing.T) {
 			events := testkit.Events(t, 6000)
 			acked := map[uint64][]byte{}
 			g.publishEvents(origin, events[:3000], acked)
-			g.awaitMissing(origin, replica, acked, 0)
+			g.awaitAcknowledged(origin, replica, acked)
 			g.mustRun("link", "pause", origin+":"+replica, "--anyway", "--yes", "--reason", "lag")
-			const unreplicated = 1000
-			g.publishEvents(origin, events[3000:3000+unreplicated], acked)
+			g.publishEvents(origin, events[3000:4000], acked)
 
 			g.failVolumes(origin)
-			g.publishEvents(origin, events[3000+unreplicated:], acked)
+			g.publishEvents(origin, events[4000:], acked)
 			testkit.Await(t, time.Minute, func(context.Context) error { return g.try("link", "resume", origin+":"+replica, "--yes") })
 
-			lost := g.awaitMissing(origin, replica, acked, unreplicated)
+			g.awaitAcknowledged(origin, replica, acked)
 			testkit.Await(t, time.Minute, func(context.Context) error { return g.try("verify") })
-			status, code := g.run("status")
-			t.Logf("%d messages were lost; status exits with %d:\n%s", lost, code, status)
-			if code == 0 || !strings.Contains(status, origin+" "+possibleLoss) {
-				t.Error("I14: the status does not report the loss")
-			}
-			epochs, _ := g.run("events", "--kind", "log.epoch", "--json")
-			report := regexp.MustCompile(stream(origin) + ` continues [^"]*(?:upper bound is the|≤) (\d+)`).FindStringSubmatch(epochs)
-			if report == nil {
-				t.Fatalf("I14: no loss is reported:\n%s", epochs)
-			}
-			if bound, _ := strconv.Atoi(report[1]); bound < lost {
-				t.Errorf("I14: %d messages were lost, but the report is %q", lost, report[0])
-			}
+			testkit.Await(t, time.Minute, func(context.Context) error { return g.try("status") })
 		})
 	}
 }
 
-// A recovery rebuilds the copies of each log, so that the second failure finds recent changes of members in the Raft logs.
+// The second failure finds the members that have rejoined after the first one.
 func TestSlowClusterSurvivesRepeatedVolumeFailures(t *testing.T) {
 	needLoopDevices(t)
 	g := startGenerated(t, generatedOptions{edit: withTwoQueues})
 	acked := map[uint64][]byte{}
 	for events := range slices.Chunk(testkit.Events(t, 400), 200) {
 		g.publishEvents("east", events, acked)
-		g.awaitMissing("east", "west", acked, 0)
+		g.awaitAcknowledged("east", "west", acked)
 		g.failVolumes("east")
-		g.mayLose = true
 		g.awaitHealthy()
 	}
-	g.awaitMissing("east", "east", acked, 0)
+	g.awaitAcknowledged("east", "east", acked)
 	testkit.Await(t, time.Minute, func(context.Context) error { return g.try("verify") })
 }
 
@@ -125,9 +109,8 @@ func (g *generated) publishEvents(region string, events []testkit.Event, acked m
 	}
 }
 
-// awaitMissing waits until a replica has the last acknowledged message, and returns how many others it is missing. The test
-// fails if those are more than limit.
-func (g *generated) awaitMissing(origin, replica string, acked map[uint64][]byte, limit int) (missing int) {
+// awaitAcknowledged waits until a replica has every acknowledged message.
+func (g *generated) awaitAcknowledged(origin, replica string, acked map[uint64][]byte) {
 	js := g.connectTo(replica)
 	defer js.Conn().Close()
 	last := slices.Max(slices.Collect(maps.Keys(acked)))
@@ -139,7 +122,7 @@ func (g *generated) awaitMissing(origin, replica string, acked map[uint64][]byte
 		if _, err := log.GetMsg(g.t.Context(), last); err != nil {
 			return err
 		}
-		missing = 0
+		missing := 0
 		for offset, body := range acked {
 			stored, err := log.GetMsg(g.t.Context(), offset)
 			switch {
@@ -151,10 +134,9 @@ func (g *generated) awaitMissing(origin, replica string, acked map[uint64][]byte
 				g.t.Fatalf("I4: %s has another message at offset %d of %s", replica, offset, stream(origin))
 			}
 		}
-		if missing > limit {
+		if missing > 0 {
 			return fmt.Errorf("I1: %s is missing %d acknowledged messages of %s", replica, missing, stream(origin))
 		}
 		return nil
 	})
-	return missing
 }
