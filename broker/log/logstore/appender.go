@@ -8,6 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
@@ -44,9 +46,13 @@ type Appender struct {
 }
 
 // Appender opens an Appender for a replica, or for a fenced origin whose offsets BeginRestore has announced. Unless the log ends at
-// cfg.Last, the first write fails with a *jsapi.FencedError.
+// cfg.Last, the first write fails with a *jsapi.FencedError. It first applies Config.Lazy and Config.Compressed to the log.
 func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg AppenderConfig) (*Appender, error) {
-	info, err := s.Info(ctx, id)
+	var info server.StreamInfo
+	err := s.Change(ctx, id, func(have *server.StreamInfo) (server.StreamConfig, error) {
+		info = *have
+		return have.Config, nil
+	})
 	if err != nil {
 		return nil, fmt.Errorf("append to %s: %w", id, err)
 	}

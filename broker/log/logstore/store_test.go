@@ -9,6 +9,7 @@ import (
 	"net"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,18 +36,22 @@ type noPolicy struct{ Producers }
 func (noPolicy) Policy(geo.CommitLog, bool) publish.Part { return publish.Part{} }
 
 // startAlone starts a standalone Store that has no server, and thus no producers.
-func startAlone(t *testing.T) *Store {
+func startAlone(t *testing.T, edits ...func(*Config)) *Store {
 	offline := func() wire.Config {
 		return wire.Config{Dial: func(context.Context) (net.Conn, error) { return nil, net.ErrClosed }}
 	}
-	s := New(Config{
+	cfg := Config{
 		Name: "us-east-1", Cluster: "us-east", Data: t.TempDir(), System: offline, Producers: noPolicy{}, Log: slog.New(slog.DiscardHandler),
 		App: publish.Broker{
 			Wire:      offline,
 			Token:     func(purpose string) string { return "token" },
 			SendQueue: func() (publish.SendQueue, error) { return nil, net.ErrClosed },
 		},
-	})
+	}
+	for _, edit := range edits {
+		edit(&cfg)
+	}
+	s := New(cfg)
 	must.NoError(t, s.Start(t.Context()))
 	t.Cleanup(func() { must.NoError(t, s.Stop()) })
 	return s
@@ -201,5 +206,22 @@ func TestInterruptedCreationLeavesNoLog(t *testing.T) {
 	must.NoError(t, s.Create(ctx, testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog, First: 500})))
 	if extent := logdef.Extent(must.Get(s.Info(ctx, testLog))(t)); extent.First != 500 || extent.Last != 499 {
 		t.Errorf("the log has %+v", extent)
+	}
+}
+
+// No caller defines an existing replica again, so its link would confirm entries as synced that are not.
+func TestAppenderAppliesChangedFlushAndCompression(t *testing.T) {
+	t.Parallel()
+	var changed atomic.Bool
+	s := startAlone(t, func(cfg *Config) {
+		cfg.Lazy = func(geo.CommitLog) bool { return !changed.Load() }
+		cfg.Compressed = func(geo.CommitLog) bool { return !changed.Load() }
+	})
+	must.NoError(t, s.Create(t.Context(), testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog})))
+	changed.Store(true)
+	must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
+	have := must.Get(s.read(t.Context(), engine.Query{Part: testLog}))(t)
+	if have.Config.Lazy || !have.Config.Raw {
+		t.Errorf("the replica has the configuration %+v", have.Config)
 	}
 }
