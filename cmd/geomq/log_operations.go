@@ -79,6 +79,7 @@ func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op api.Pur
 
 func newDelete(a *app) *cobra.Command {
 	var f operationFlags
+	var missing bool
 	cmd := &cobra.Command{
 		Use:   "delete LOG OFFSETS",
 		Short: "Delete individual messages of a log in every region",
@@ -88,7 +89,8 @@ CommitLog (ORDERS@us-east). The origin records the digests of the messages
 first, so that the rest of the log can still be verified.
 
 It also records the loss of missing or corrupt messages that cannot be repaired,
-so that their readers continue. That requires --accept-loss damage.` + operationHelp,
+so that their readers continue. That requires --accept-loss damage. With
+--missing, it deletes no other message.` + operationHelp,
 		Example: `  geomq log delete ORDERS@us-east 4711 --reason "erasure request 12"
   geomq log delete ORDERS@us-east 17,20-25 --dry-run --json`,
 		Args: arguments("LOG", "OFFSETS"),
@@ -101,13 +103,14 @@ so that their readers continue. That requires --accept-loss damage.` + operation
 			if err != nil {
 				return &usageError{err}
 			}
-			op := api.DeleteRequest{Log: log.Stream(), Offsets: ranges, Reason: f.reason, AcceptLoss: f.acceptLoss()}
+			op := api.DeleteRequest{Log: log.Stream(), Offsets: ranges, Missing: missing, Reason: f.reason, AcceptLoss: f.acceptLoss()}
 			return a.runOperation(cmd, &f, op)
 		},
 	}
 	f.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
+	cmd.Flags().BoolVar(&missing, "missing", false, "delete only the messages that can be neither read nor repaired")
 	a.completeFirst(cmd, &f.connectionFlags, streamNames)
 	return cmd
 }

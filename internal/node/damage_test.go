@@ -17,6 +17,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 func enableView(c *configs.Config) { c.Logs[0].View = true }
@@ -32,7 +33,7 @@ func (w *deployment) command(at geo.Region, args ...string) (out string, code in
 	return testkit.Run(w.t, append(args, "--admin", w.nodes[at].Admin())...)
 }
 
-var lossCommand = regexp.MustCompile(`record their loss[^:]*: geomq (log delete \S+ [0-9,-]+)`)
+var lossCommand = regexp.MustCompile(`record their loss[^:]*: geomq (log delete \S+ [0-9,-]+ --missing)`)
 
 // awaitLossCommand waits until status reports waiting readers, and returns the arguments of the command that it names.
 func (w *deployment) awaitLossCommand(at geo.Region) (args []string) {
@@ -89,6 +90,36 @@ func TestSchedulerWaitsForMissingMessage(t *testing.T) {
 	for i, position := range positions {
 		w.awaitDelivered("us-east", strings.TrimPrefix(position, "ORDERS-LATER@"), fmt.Sprint(i))
 	}
+}
+
+// An operator may run the command that status named after the entries have been restored, with or without their origin.
+func TestLossCommandSparesRestoredEntries(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) { c.Broker.OpenWait = time.Second }, "us-east", "eu-west")
+	js := w.client("us-east")
+	for range 3 {
+		must.Get(js.Publish(t.Context(), "orders.created", nil))(t)
+	}
+	w.holds("eu-west", orders.Stream(), 3)
+	w.stop("eu-west")
+	w.lose(orders, 2, "us-east")
+	w.stop("us-east")
+	w.up("us-east")
+	args := append(w.awaitLossCommand("us-east"), "--accept-loss", "damage")
+	w.up("eu-west")
+	w.holds("us-east", orders.Stream(), 3)
+	run := func(at geo.Region) {
+		testkit.Await(t, startTimeout, func(context.Context) error {
+			if out, code := w.command(at, args...); code != 0 || !strings.Contains(out, "nothing is deleted") {
+				return errors.New(out)
+			}
+			return nil
+		})
+		w.holds(at, orders.Stream(), 3)
+	}
+	run("us-east")
+	w.stop("us-east")
+	run("eu-west")
 }
 
 // restartWithView restarts nodes with a merged view, which then reads its logs from their start.

@@ -27,8 +27,10 @@ type PurgeRequest struct {
 type DeleteRequest struct {
 	Log     string     `json:"log"`
 	Offsets geo.Ranges `json:"offsets"`
-	Reason  string     `json:"reason,omitempty"`
-	DryRun  bool       `json:"dry_run,omitempty"`
+	// Missing spares the entries that can be read or repaired.
+	Missing bool   `json:"missing,omitempty"`
+	Reason  string `json:"reason,omitempty"`
+	DryRun  bool   `json:"dry_run,omitempty"`
 	// AcceptLoss is a comma-separated list of the features whose losses are accepted. A refusal names them.
 	AcceptLoss string `json:"accept_loss,omitempty"`
 }

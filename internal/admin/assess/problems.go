@@ -275,7 +275,7 @@ func corruptionProblems(l *api.Log) []api.Problem {
 		}
 	}
 	add(l.Damaged, "has corrupt entries", "")
-	advice := fmt.Sprintf("; its readers wait there, so if no region has them, %s: geomq log delete %s %s", recordLoss, l.Stream, offsetsArgument(l.Lacking))
+	advice := fmt.Sprintf("; its readers wait there, so if no region has them, %s: geomq log delete %s %s --missing", recordLoss, l.Stream, offsetsArgument(l.Lacking))
 	if id, _ := geo.ParseCommitLog(l.Stream); id.Compacted() {
 		advice = "; they are dropped once all other holders have answered that they lack them too"
 	}

@@ -63,13 +63,13 @@ func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op api.DeleteR
 		if err != nil {
 			return api.Outcome{}, err
 		}
-		return request.delete(ctx, op.Offsets)
+		return request.delete(ctx, op.Offsets, op.Missing)
 	}
 	log, err := svc.erasable(ctx, op.Log)
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	return svc.erase(ctx, s, log, deletion{reason: op.Reason, ranges: op.Offsets, acceptLoss: op.AcceptLoss})
+	return svc.erase(ctx, s, log, deletion{reason: op.Reason, ranges: op.Offsets, onlyMissing: op.Missing, acceptLoss: op.AcceptLoss})
 }
 
 // unreadable returns the offsets in ranges that are not in planned, and have no recorded reason for having no entry.
@@ -101,6 +101,9 @@ func (svc *Service) planOffsets(ctx context.Context, s lifecycle.Steps, log *log
 		if planned, err = plannedDeletions(ctx, s, held, d); err == nil {
 			left, err = unreadable(ctx, log, held, d.ranges, planned)
 		}
+		if d.onlyMissing {
+			planned = nil
+		}
 		return err
 	}
 	if err := plan(); err != nil || len(left) == 0 {
@@ -124,6 +127,11 @@ func describeDamage(log *logs.Log, offsets geo.Ranges, why error) string {
 	return fmt.Sprintf("%v. Offsets %s are recorded as lost, and are also deleted in any region that still has them", why, offsets.Brief())
 }
 
+// nothingMissing is the outcome of an api.DeleteRequest with Missing that finds no such entry.
+func nothingMissing(log *logs.Log, offsets geo.Ranges) api.Outcome {
+	return api.Outcome{Text: fmt.Sprintf("no entry is missing at offsets %s of %s in %s, so nothing is deleted", offsets.Brief(), log.ID, log.Region)}
+}
+
 // Erase deletes the entries at these offsets in all regions.
 func (svc *Service) Erase(ctx context.Context, s lifecycle.Steps, log *logs.Log, reason string, gone geo.Ranges) error {
 	_, err := svc.erase(ctx, s, log, deletion{reason: reason, ranges: gone, internal: true})
@@ -136,7 +144,9 @@ type deletion struct {
 	topic      geo.Topic // empty matches all
 	reason     string
 	acceptLoss string
-	internal   bool // a feature deletes its own entries, so features are not consulted
+	// onlyMissing spares the entries that can be read or repaired.
+	onlyMissing bool
+	internal    bool // a feature deletes its own entries, so features are not consulted
 	// scope, if it is set, is recorded once the deletion is approved.
 	scope *purgeScope
 	// Entries after end, if it is set, are selected only if they are older than cutoff.
@@ -167,6 +177,9 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 		return api.Outcome{}, err
 	}
 	count := geo.Deleted(planned).Len()
+	if d.onlyMissing && count == 0 {
+		return nothingMissing(log, d.ranges), nil
+	}
 	outcome := api.Outcome{Entries: count, Text: fmt.Sprintf("%s of %s %s deleted; its replicas follow within a heartbeat", geo.Entries(count), log.ID, geo.Are(count))}
 	if s.Dry {
 		outcome.Text = fmt.Sprintf("%s of %s would be deleted", geo.Entries(count), log.ID)

@@ -87,7 +87,7 @@ func (r *purgeRequest) newest(ctx context.Context) (time.Time, error) {
 }
 
 // delete deletes the entries at the given offsets.
-func (r *purgeRequest) delete(ctx context.Context, offsets geo.Ranges) (api.Outcome, error) {
+func (r *purgeRequest) delete(ctx context.Context, offsets geo.Ranges, onlyMissing bool) (api.Outcome, error) {
 	if len(offsets) > maxPendingRanges {
 		return api.Outcome{}, fmt.Errorf("%w: while the origin of %s is unavailable, one command deletes at most %d separate ranges: split the list", api.ErrRefused, r.log.ID, maxPendingRanges)
 	}
@@ -95,6 +95,15 @@ func (r *purgeRequest) delete(ctx context.Context, offsets geo.Ranges) (api.Outc
 		return api.Outcome{}, fmt.Errorf("%w: %s ends at %d in the reachable regions, and its origin is unavailable; offset %d does not exist yet", api.ErrRefused, r.log.ID, r.purge.End, last)
 	}
 	r.purge.Offsets = offsets
+	if onlyMissing {
+		if _, _, err := r.plan(ctx); err != nil {
+			return api.Outcome{}, err
+		}
+		if len(r.purge.Lost) == 0 {
+			return nothingMissing(r.log, offsets), nil
+		}
+		r.purge.Offsets = r.purge.Lost
+	}
 	return r.erase(ctx)
 }
 
