@@ -111,7 +111,7 @@ func (b *Broker) fields() section {
 		{"witness", witnessName{textOf(&b.Witness)}, "none", "For mode async: a node of another region that votes when the nodes elect their master."},
 		{"no_advertise", optionalFlagOf(&b.NoAdvertise), "false", "Whether a cluster hides its brokers' addresses from clients; required behind a gateway that passes TLS through."},
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
-		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the broker's disk usage; 0 is unlimited."},
+		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the size of the broker's messages before compression; 0 is unlimited."},
 		{"open_wait", spanOf(&b.OpenWait), "", "How long a log that may have lost its newest entries waits for regions that could have them, up to 1h."},
 	}
 }
@@ -172,7 +172,7 @@ func (l *Log) fields() section {
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
 		{"mode", enumOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
 		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
-		{"flush", logFlush{l}, string(FlushSync), "async: acknowledge from the page cache; sync: after fsync."},
+		{"flush", logFlush{l}, string(FlushSync), "async: acknowledge up to 200 ms before the fsync; sync: after it. A log with several copies in a cluster always syncs."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h. If it is set below 10m, groups also skip copies from other regions only within it."},
 		{"later", positiveSpanOf(&l.Later), "none", "Maximum delay of delayed messages, 1s to 366d; also enables transactions."},
@@ -206,7 +206,7 @@ func (k *Key) fields() section {
 func (r *Retention) fields() section {
 	return section{
 		{"max_age", spanOf(&r.MaxAge), unlimited, "Age at which messages are removed, such as 7d; 1s at least."},
-		{"max_bytes", sizeOf(&r.MaxBytes), unlimited, "Maximum size of each CommitLog of the log."},
+		{"max_bytes", sizeOf(&r.MaxBytes), unlimited, "Maximum size of each CommitLog of the log, before compression."},
 		{"max_entries", integerOf(&r.MaxEntries), unlimited, "Maximum number of messages in each CommitLog of the log."},
 	}
 }

@@ -178,9 +178,12 @@ func RemoveFiles(data string) error {
 		return err
 	}
 	for _, dir := range old {
-		if err := errors.Join(os.RemoveAll(spareOf(data, dir.Name())), os.RemoveAll(string(dir))); err != nil {
+		if err := os.RemoveAll(string(dir)); err != nil {
 			return fmt.Errorf("remove a stream that has been converted: %w", err)
 		}
+	}
+	if err := os.RemoveAll(filepath.Join(data, sparesDir)); err != nil {
+		return err
 	}
 	if err := sys.Fsync(datadir.Streams(data)); !errors.Is(err, fs.ErrNotExist) {
 		return err
@@ -188,8 +191,10 @@ func RemoveFiles(data string) error {
 	return nil
 }
 
-// spareOf returns the copy of a stream's configuration that a standalone broker has kept.
-func spareOf(data, stream string) string { return filepath.Join(data, "stream-configurations", stream) }
+// sparesDir has the copies of streams' configurations that a standalone broker has kept.
+const sparesDir = "stream-configurations"
+
+func spareOf(data, stream string) string { return filepath.Join(data, sparesDir, stream) }
 
 // Finish creates the placeholder, and completes the conversion of a data directory if there was one. Call it at each start once the
 // broker has joined its cluster, and before producers are admitted: a cluster's JetStream still has the old streams, and they capture the topics.

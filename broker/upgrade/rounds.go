@@ -214,6 +214,6 @@ func (c *Config) mustRepeat(ctx context.Context, err error) bool {
 		return false
 	}
 	c.Log.Warn("waiting for all brokers of the region to run this release, which cannot share a cluster with 0.5.0 or earlier: "+
-		"drain the region, stop all its brokers, and start them with this release", "error", err)
+		"start any that are down; if one runs an earlier release, drain the region, stop all its brokers, and start them with this release", "error", err)
 	return true
 }

@@ -111,13 +111,13 @@ func kindOfFile(name, region string) string {
 }
 
 // streamMetadata matches the kinds that every stream has. They would outnumber all others.
-var streamMetadata = regexp.MustCompile(`^(stream-configurations)/.*|^(?:log@|GEOMQ|KV)[^/]*/(meta\.\w+)$`)
+var streamMetadata = regexp.MustCompile(`^(?:log@|GEOMQ|KV)[^/]*/(meta\.\w+)$`)
 
 // pickKind selects one of the kinds. Each has its own rank for a seed, so a kind that exists in only some runs of the
 // seed rarely changes the result. The metadata files of all streams share one rank.
 func pickKind(seed uint64, kinds []string) string {
 	rank := func(kind string) string {
-		family := sha256.Sum256(fmt.Append(nil, seed, streamMetadata.ReplaceAllString(kind, "$1$2")))
+		family := sha256.Sum256(fmt.Append(nil, seed, streamMetadata.ReplaceAllString(kind, "$1")))
 		member := sha256.Sum256(fmt.Append(nil, seed, kind))
 		return string(family[:]) + string(member[:])
 	}

@@ -235,7 +235,7 @@ func (r *recorder) noteSync(descriptor string, now time.Time) {
 		r.fail(err)
 		return
 	}
-	if isWithin(path, filepath.Join(r.data, jetStreamDir)) || isWithin(path, filepath.Join(r.data, configurationsDir)) {
+	if isWithin(path, filepath.Join(r.data, jetStreamDir)) {
 		r.journalPending = true
 	}
 	if n.dir == nil && !n.appendOnly && n.latest().size > maxSyncCopy {

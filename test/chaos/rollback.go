@@ -14,8 +14,6 @@ import (
 const (
 	// jetStreamDir is the only directory whose names are assumed to reach the disk in order.
 	jetStreamDir = "jetstream"
-	// configurationsDir has the copies of streams' configurations. Its syncs count like those in jetStreamDir.
-	configurationsDir = "stream-configurations"
 
 	// atomicWrite is the size of the smallest sector, which a power cut cannot tear.
 	atomicWrite = 512

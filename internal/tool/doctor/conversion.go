@@ -17,6 +17,6 @@ func (chk *checker) conversion() {
 		chk.add("data", Problem, "%v", err)
 	case pending:
 		chk.add("data", Notice, "%s has %d MiB of logs of an earlier release; the node converts them before it serves clients, and meanwhile needs up to "+
-			"as much free space again, and a cluster needs all its brokers on this release", data, upgrade.OldBytes(data)>>20)
+			"as much free space again plus 512 MiB for each broker of its region, and a cluster needs all its brokers on this release", data, upgrade.OldBytes(data)>>20)
 	}
 }

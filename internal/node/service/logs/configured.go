@@ -91,12 +91,17 @@ func (c Configured) RecordCopies() int {
 	return c.Broker.Copies()
 }
 
-// Flushes reports whether entries of a log are synced to this node's disk before they are acknowledged. A replicated shard
-// always syncs, and so does a log that is not configured.
+// FlushOf returns the flush policy that applies to a log with the given settings. A replicated shard always syncs.
+func (c Configured) FlushOf(log configs.Log) configs.Flush {
+	if c.CopiesOf(log) > 1 && c.Broker.Clustered() {
+		return configs.FlushSync
+	}
+	return log.Flush
+}
+
+// Flushes reports whether entries of a log are synced to this node's disk before they are acknowledged. That is true for a
+// log that is not configured.
 func (c Configured) Flushes(id geo.CommitLog) bool {
 	log, known := c.Named(id.Log)
-	if !known || log.Flush == configs.FlushSync {
-		return true
-	}
-	return c.Broker.Clustered() && c.CopiesOf(log) > 1
+	return !known || c.FlushOf(log) == configs.FlushSync
 }
