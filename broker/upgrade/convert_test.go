@@ -379,9 +379,10 @@ func TestViewThatWasNotSyncedIsUnclean(t *testing.T) {
 	b.create(view.Stream(), "replica", "view")
 	b.stop()
 	store := b.converted(Config{Conversion: Conversion{TailSafe: func(string) bool { return false }}})
-	must.Get(store.Info(t.Context(), view))(t) // it waits for the shard
-	if !store.Unclean(view) || store.Unclean(orders) {
-		t.Errorf("unclean is %t for the view, and %t for the log, whose checkpoint decides", store.Unclean(view), store.Unclean(orders))
+	ofView := must.Get(store.Unclean(t.Context(), view))(t)
+	ofLog := must.Get(store.Unclean(t.Context(), orders))(t)
+	if !ofView || ofLog {
+		t.Errorf("unclean is %t for the view, and %t for the log, whose checkpoint decides", ofView, ofLog)
 	}
 }
 

@@ -21,14 +21,20 @@ const maxQueries = 64
 // Info describes a log as JetStream describes a stream. The caller may modify the result. If this broker leads the log, it sends no
 // message, so for a moment it may miss what a new leader has committed.
 func (s *Store) Info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error) {
-	if state, leads := s.ledState(id); leads && ctx.Err() == nil {
-		return s.infoOf(&state)
-	}
-	result, err := s.read(ctx, engine.Query{Part: id})
+	state, err := s.state(ctx, id)
 	if err != nil {
 		return nil, err
 	}
-	return s.infoOf(&result.State)
+	return s.infoOf(&state)
+}
+
+// state returns the state of a part according to its leader.
+func (s *Store) state(ctx context.Context, id geo.CommitLog) (engine.State, error) {
+	if state, leads := s.ledState(id); leads && ctx.Err() == nil {
+		return state, nil
+	}
+	result, err := s.read(ctx, engine.Query{Part: id})
+	return result.State, err
 }
 
 // End returns a log's last offset, with everything that was committed before the call.

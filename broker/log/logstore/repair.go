@@ -147,10 +147,10 @@ func (s *Store) Recover(ctx context.Context, id geo.CommitLog) (Loss, error) {
 	return loss, s.do(ctx, engine.Request{Part: id, Metadata: map[string]string{lossKey: logdef.FormatRanges(loss.Records)}, Delete: lost})
 }
 
-// Unclean reports whether this broker leads a part that may have lost acknowledged changes. That lasts until Recovered is called.
-func (s *Store) Unclean(id geo.CommitLog) bool {
-	state, leads := s.ledState(id)
-	return leads && state.Unclean
+// Unclean reports whether a part may have lost acknowledged changes. That lasts until Recovered is called.
+func (s *Store) Unclean(ctx context.Context, id geo.CommitLog) (bool, error) {
+	state, err := s.state(ctx, id)
+	return state.Unclean, err
 }
 
 // Recovered records that the result of Recover or Unclean has been dealt with. An origin must begin an epoch instead.

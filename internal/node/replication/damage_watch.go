@@ -43,7 +43,7 @@ func (mgr *Manager) WatchDamage(ctx context.Context) {
 			if repaired := files.TakeRepaired(); len(repaired) > 0 {
 				c.reportRestored(repaired, "other brokers")
 			}
-			if w.busy.Load() || !w.due(files) {
+			if w.busy.Load() || !w.due(ctx, files) {
 				continue
 			}
 			w.busy.Store(true)
@@ -72,7 +72,7 @@ type damageWatch struct {
 }
 
 // due polls the copy, and reports whether it may need a repair.
-func (w *damageWatch) due(files *logstore.Copy) bool {
+func (w *damageWatch) due(ctx context.Context, files *logstore.Copy) bool {
 	damaged := files.Damaged()
 	leads := w.copy.manager.Broker.Store().Leads(files.ID)
 	var absent uint64
@@ -88,12 +88,12 @@ func (w *damageWatch) due(files *logstore.Copy) bool {
 	if !w.retry.IsZero() {
 		return changed || !time.Now().Before(w.retry)
 	}
-	return changed || suspect || w.unclean() || w.copy.repairs.lastResult().err != nil
+	return changed || suspect || w.unclean(ctx) || w.copy.repairs.lastResult().err != nil
 }
 
 func (w *damageWatch) repair(ctx context.Context) {
 	c := w.copy
-	if w.unclean() {
+	if w.unclean(ctx) {
 		c.Task("repeat the deletions of a replica").Report(ctx, c.repeatDeletions(ctx))
 	}
 	// Other brokers usually repair damage at once, and a replica removes an entry just before it records the deletion.
@@ -111,9 +111,13 @@ func (w *damageWatch) repair(ctx context.Context) {
 	w.backoff.Reset()
 }
 
-// unclean reports whether the copy is a replica whose shard has lost changes. Recovery deals with an origin.
-func (w *damageWatch) unclean() bool {
-	return !w.copy.IsOwn() && w.copy.manager.Broker.Store().Unclean(w.copy.ID)
+// unclean reports whether the copy is a replica whose shard has lost changes, and that this broker leads. Recovery deals with an origin.
+func (w *damageWatch) unclean(ctx context.Context) bool {
+	if !w.leads || w.copy.IsOwn() {
+		return false
+	}
+	unclean, _ := w.copy.manager.Broker.Store().Unclean(ctx, w.copy.ID) // the next poll asks again
+	return unclean
 }
 
 // repeatDeletions removes the entries of recorded deletions again. The link restores everything else that a replica may have lost.

@@ -52,7 +52,7 @@ type Config struct {
 	SetPosition func(context.Context, string) error
 	// TailSafe reports whether the view's tail is known to be intact. Settle records that a possible loss has been
 	// repaired.
-	TailSafe func() bool
+	TailSafe func(context.Context) (bool, error)
 	Settle   func(context.Context) error
 	// Ceiling, if set, bounds the offsets that a view ending at last had used before it was restored or copied.
 	Ceiling func(last geo.Offset) (geo.Offset, error)
@@ -180,7 +180,12 @@ func (m *merger) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	m.checkpoints, m.recovering = m.readCheckpoints(), !m.TailSafe() || m.last < ceiling
+	safe, err := m.TailSafe(ctx)
+	if err != nil {
+		return err
+	}
+	m.checkpoints = m.readCheckpoints()
+	m.recovering = !safe || m.last < ceiling
 	if m.recovering {
 		if err := m.rewind(ctx, extent); err != nil {
 			return err

@@ -133,7 +133,7 @@ func (m memories) builder(notes string, report func(problem string)) *Builder {
 		View: all, Logs: []geo.CommitLog{east, west}, Holder: m, Entries: m.read, CheckpointFile: notes, Logger: slog.New(slog.DiscardHandler),
 		Open:     func(context.Context) (mirror.Replica, error) { return m[all], nil },
 		Inspect:  func(context.Context) (*inspection, error) { return &inspection{}, nil },
-		TailSafe: func() bool { return true },
+		TailSafe: func(context.Context) (bool, error) { return true, nil },
 		Position: func(context.Context) (string, error) { return "", nil },
 		Report:   report,
 	}}

@@ -225,15 +225,15 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 			}
 			return held.SetMerged(ctx, text)
 		},
-		TailSafe: func() bool {
-			if m.Broker.Store().Unclean(id) {
-				return false
+		TailSafe: func(ctx context.Context) (bool, error) {
+			if unclean, err := m.Broker.Store().Unclean(ctx, id); unclean || err != nil {
+				return false, err
 			}
 			if m.Role.SharesStreams() {
-				return of.DataDir.SharedSafe(id)
+				return of.DataDir.SharedSafe(id), nil
 			}
 			safe, _ := of.DataDir.Marker.TailSafe(id.Stream())
-			return safe || m.Configured.Flushes(id)
+			return safe || m.Configured.Flushes(id), nil
 		},
 		Ceiling: func(last geo.Offset) (geo.Offset, error) { return of.DataDir.ViewCeiling(id, last) },
 		Settle: func(ctx context.Context) error {
