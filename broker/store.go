@@ -9,6 +9,7 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/server/private"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
 	"geomq/geo"
@@ -22,6 +23,7 @@ func storeConfig(b *Broker) logstore.Config {
 		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
 	if b.roster != nil {
+		cfg.App.Connected = b.bufferRoutedPublishes
 		cfg.Roster = b.roster
 		cfg.Copied = b.cfg.Copied
 		cfg.Stalled = b.cfg.Stalled
@@ -40,6 +42,23 @@ func (b *Broker) systemWire() wire.Config {
 		return nil, server.ErrServerNotRunning
 	}
 	return wire.Config{Dial: dial, User: access.System, Password: access.Password(b.localSecret, access.System), Log: b.cfg.Log}
+}
+
+// routedPublishes is the size of the publishes that may wait for a shard's leader to read them, unless a memory budget allows more.
+const routedPublishes = 256 << 20
+
+// bufferRoutedPublishes keeps the server from closing a leader's connection at max_pending, which would drop all its publishes without a
+// reply. The server slows down its own clients before that, but not the routes from other brokers.
+func (b *Broker) bufferRoutedPublishes(conn *wire.Conn) error {
+	s := b.server()
+	if s == nil {
+		return server.ErrServerNotRunning
+	}
+	limit := int64(routedPublishes)
+	if budget := b.cfg.Memory; budget != nil { // each broker slows its producers only at its own share
+		limit = max(limit, 2*int64(b.cfg.Brokers)*budget.Publishes())
+	}
+	return private.RaiseMaxPending(s, conn.ClientID(), limit)
 }
 
 func (b *Broker) sendQueue() (publish.SendQueue, error) {

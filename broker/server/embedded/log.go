@@ -90,7 +90,14 @@ type serverLog struct {
 	mismatched sync.Map // the streamID of each other stream that has one
 }
 
+// slowConsumerNotice ends the format with which the server closes a connection, and drops the messages that wait for it.
+const slowConsumerNotice = "Slow Consumer Detected: MaxPending of %d Exceeded"
+
 func (l *serverLog) Noticef(format string, args ...any) {
+	if strings.HasSuffix(format, slowConsumerNotice) {
+		l.Warnf(format, args...)
+		return
+	}
 	l.log.Debug(fmt.Sprintf(format, args...))
 	if format == recoveredNotice && l.recovered != nil {
 		l.recovered()

@@ -37,6 +37,7 @@ func TestLogFormatsMatchServerSource(t *testing.T) {
 	for _, code := range []string{
 		"Noticef(" + strconv.Quote(recoveredNotice),
 		"Noticef(" + strconv.Quote(leaderNotice) + ", account, streamName)",
+		"Noticef(" + strconv.Quote(slowConsumerNotice),
 		"Warnf(" + strconv.Quote(plaintextWarning),
 		"clusterTLSInsecureWarning = " + strconv.Quote(unverifiedRoutesWarning),
 		"Errorf(" + strconv.Quote(streamWriteError) + ", mset.acc.Name, mset.cfg.Name, err)",

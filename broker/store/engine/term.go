@@ -57,6 +57,9 @@ func (t *term) run(ctx context.Context) {
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	defer cancel()
+	if t.leadership.Term > 0 {
+		t.replica.engine.cfg.Log.Info("this broker leads a shard", "shard", t.replica.name, "term", t.leadership.Term)
+	}
 	tasks.Go(func() { t.recordLostMoves(leading) })
 	if t.replica.name == controlShard {
 		tasks.Go(func() { t.rebuildDirectory(leading) })

@@ -26,6 +26,8 @@ type Broker struct {
 	// Wire returns the settings for connecting to the logs' account with geomq's own rights. Prefer a loopback socket to
 	// InProcessConn, on which the server passes about one message per context switch.
 	Wire func() wire.Config
+	// Connected, if not nil, prepares each such connection before it subscribes.
+	Connected func(*wire.Conn) error
 	// Token returns a secret subject token for a purpose, as in gate.Config.
 	Token func(purpose string) string
 	// SendQueue returns the queue for a Server's replies. While it fails, the Server receives no publishes.
@@ -57,7 +59,12 @@ func (b Broker) stayConnected(ctx context.Context, task sys.Task, serve func(con
 		conn, err := wire.Dial(ctx, cfg)
 		if err == nil {
 			disconnected := task.Connected(ctx)
-			err = serve(ctx, conn)
+			if b.Connected != nil {
+				err = b.Connected(conn)
+			}
+			if err == nil {
+				err = serve(ctx, conn)
+			}
 			disconnected()
 			_ = conn.Close() // producers retry if their replies were not written
 		}
