@@ -216,7 +216,7 @@ func TestSlowRPMPackage(t *testing.T) {
 	in(`mkdir -p /run/systemd/system && printf '#!/bin/sh\necho "$*" >> /calls\n' > /usr/bin/systemctl && chmod +x /usr/bin/systemctl`)
 
 	rpm("-i", pkg)
-	checkSystemctl("daemon-reload\nis-active --quiet geomq")
+	checkSystemctl("daemon-reload\nis-active --quiet geomq\nis-active --quiet geomq-gateway")
 	if owners := in("stat -c %U:%G:%a /etc/geomq /etc/geomq/geomq.yaml /var/lib/geomq"); owners != "root:geomq:750\nroot:geomq:640\ngeomq:geomq:750" {
 		t.Errorf("configuration and data belong to\n%s", owners)
 	}
@@ -228,14 +228,14 @@ func TestSlowRPMPackage(t *testing.T) {
 	}
 
 	rpm("-U", later(t, root))
-	checkSystemctl("daemon-reload\nis-active --quiet geomq\ndaemon-reload") // the node keeps running
+	checkSystemctl("daemon-reload\nis-active --quiet geomq\nis-active --quiet geomq-gateway\ndaemon-reload") // the node keeps running
 	kept("/etc/geomq/geomq.yaml")
 	in("grep -q '# Each log' /etc/geomq/geomq.yaml.rpmnew")
 
 	if out := rpm("-e", "geomq"); !strings.Contains(out, "the messages stay in /var/lib/geomq") {
 		t.Errorf("the output of remove does not mention the messages: %s", out)
 	}
-	checkSystemctl("disable --now geomq\ndaemon-reload")
+	checkSystemctl("disable --now geomq geomq-gateway\ndaemon-reload")
 	kept("/etc/geomq/geomq.yaml.rpmsave")
 	in("test ! -e /usr/bin/geomq")
 	rpm("-i", pkg)
