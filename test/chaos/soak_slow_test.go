@@ -336,7 +336,7 @@ func measureFiles(dir, prefix string) (count, size float64, err error) {
 		if err != nil || file.IsDir() || !strings.HasPrefix(file.Name(), prefix) {
 			return err
 		}
-		if info, err := file.Info(); err == nil {
+		if info, err := file.Info(); err == nil && file.Name() != "ballast" { // it takes minutes to reach its fixed size
 			count++
 			size += float64(info.Size())
 		}
