@@ -9,7 +9,6 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/log/logstore"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
 	"geomq/geo"
@@ -50,15 +49,11 @@ const routedPublishes = 256 << 20
 // bufferRoutedPublishes keeps the server from closing a leader's connection at max_pending, which would drop all its publishes without a
 // reply. The server slows down its own clients before that, but not the routes from other brokers.
 func (b *Broker) bufferRoutedPublishes(conn *wire.Conn) error {
-	s := b.server()
-	if s == nil {
-		return server.ErrServerNotRunning
-	}
 	limit := int64(routedPublishes)
 	if budget := b.cfg.Memory; budget != nil { // each broker slows its producers only at its own share
 		limit = max(limit, 2*int64(b.cfg.Brokers)*budget.Publishes())
 	}
-	return private.RaiseMaxPending(s, conn.ClientID(), limit)
+	return b.engine.RaiseMaxPending(conn.ClientID(), limit)
 }
 
 func (b *Broker) sendQueue() (publish.SendQueue, error) {

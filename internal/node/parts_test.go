@@ -358,11 +358,12 @@ func (w *deployment) restartWithoutWAL(name geo.Region) {
 
 func (w *deployment) awaitRecovered(name geo.Region, id geo.CommitLog) {
 	w.t.Helper()
-	testkit.Await(w.t, startTimeout, func(context.Context) error {
-		if w.storage(name).Unclean(id) {
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		unclean, err := w.storage(name).Unclean(ctx, id)
+		if unclean {
 			return fmt.Errorf("%s is unclean in %s", id, name)
 		}
-		return nil
+		return err
 	})
 }
 
