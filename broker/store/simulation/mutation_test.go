@@ -20,7 +20,7 @@ type mutant struct {
 var mutations = []mutant{
 	{"a reply does not wait for the commit", "shard/writer.go", "b.after = append(b.after, done)", "b.after = append(b.after, func(error) {})\n\tw.Unlock()\n\tdone(nil)\n\tw.Lock()", "leader change"},
 	{"a deposed leader acknowledges its batches", "shard/writer.go", "done(ErrUnknown)", "done(nil)", "stale leader"},
-	{"a single broker does not sync", "shard/solo.go", "err := s.wal.Sync(); err != nil", "err := error(nil); err != nil", "trimming the WAL"},
+	{"a single broker does not sync", "shard/solo.go", "finish = s.wal.Sync", "_ = finish", "trimming the WAL"},
 	{"entries are acknowledged before their sync", "consensus/loop.go", "== raftpb.MsgApp || rm.GetType() == raftpb.MsgHeartbeat", "!= raftpb.MsgVoteResp", "bare quorum"},
 	{"a member keeps its ID after a loss", "shard/open.go", "s.identity.ID = NewID()", "", "bare quorum"},
 	{"a copied member keeps its ID", "consensus/member.go", "case cfg.Copied:", "case false:", "bare quorum"},
