@@ -6,27 +6,28 @@ import (
 )
 
 // Delete hides the entries and the damage at some offsets, which become holes. It ignores the offsets outside the extent, and writes
-// nothing.
-func (l *Log) Delete(offsets geo.Ranges) {
+// nothing. It returns the uncompressed size of the entries.
+func (l *Log) Delete(offsets geo.Ranges) (bytes int64) {
 	l.countMu.Lock()
 	defer l.countMu.Unlock()
 	retained := l.retained()
 	for _, r := range offsets {
-		l.hide(r.Intersect(retained), func(occupied geo.Ranges) {
+		bytes += l.hide(r.Intersect(retained), func(occupied geo.Ranges) {
 			for _, r := range occupied {
 				l.hidden.add(r)
 			}
 		})
 	}
+	return bytes
 }
 
-// Trim removes the offsets before first, or all of them, from the extent. It writes nothing.
-func (l *Log) Trim(first geo.Offset) {
+// Trim removes the offsets before first, or all of them, from the extent. It writes nothing, and returns a size like Delete.
+func (l *Log) Trim(first geo.Offset) (bytes int64) {
 	l.countMu.Lock()
 	defer l.countMu.Unlock()
 	trimmed := l.retained()
 	trimmed.Last = min(trimmed.Last, max(first, 1)-1)
-	l.hide(trimmed, func(geo.Ranges) {
+	return l.hide(trimmed, func(geo.Ranges) {
 		l.first = trimmed.Last + 1
 		l.hidden.remove(trimmed)
 		l.damaged = minus(l.damaged, geo.Ranges{trimmed})
@@ -35,9 +36,9 @@ func (l *Log) Trim(first geo.Offset) {
 
 // hide subtracts the visible entries in r from the totals, and under the same lock calls apply to hide them. It passes only the
 // parts of r in chunks that have something to hide, so that repeating a deletion after a rewrite adds nothing to the State.
-func (l *Log) hide(r geo.Range, apply func(occupied geo.Ranges)) {
+func (l *Log) hide(r geo.Range, apply func(occupied geo.Ranges)) (bytes int64) {
 	if r.Len() == 0 {
-		return
+		return 0
 	}
 	type removal struct {
 		segment *segment
@@ -60,6 +61,7 @@ func (l *Log) hide(r geo.Range, apply func(occupied geo.Ranges)) {
 
 	l.mu.Lock()
 	defer l.mu.Unlock()
+	before := l.live.Bytes
 	for _, removed := range removals {
 		l.live = l.live.Minus(removed.totals)
 		if s := removed.segment; s != nil {
@@ -79,6 +81,7 @@ func (l *Log) hide(r geo.Range, apply func(occupied geo.Ranges)) {
 	}
 	apply(geo.Union(occupied))
 	l.revision.Add(1)
+	return before - l.live.Bytes
 }
 
 // countTail returns the totals of the tail's visible entries in r. It requires mu.

@@ -104,12 +104,12 @@ func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte)
 		}
 	case kindTrim:
 		if first := readOffset(r, 0); !r.Failed() {
-			p.log.Trim(first)
+			s.reclaimable += p.log.Trim(first)
 		}
 	case kindDelete:
 		if offsets := r.Ranges(); len(offsets) > 0 {
 			s.update(func() { p.Edits = p.Edits.with(index, offsets[0].First, offsets[len(offsets)-1].Last) })
-			p.log.Delete(offsets)
+			s.reclaimable += p.log.Delete(offsets)
 		}
 	case kindRestore:
 		if _, entries := readRun(r, nil); !r.Failed() && len(entries) > 0 {

@@ -23,6 +23,8 @@ const (
 type checkpointer struct {
 	// backlog is the size of the batches that a start would replay.
 	backlog int64
+	// reclaimable is the size of the entries that have been removed since the last checkpoint began. Only a checkpoint frees their space.
+	reclaimable int64
 	// checkpointDue is set if files wait for a checkpoint.
 	checkpointDue bool
 	// removed has the parts that the next checkpoint no longer lists.
@@ -52,7 +54,7 @@ func (s *Shard) Advance() error {
 			return err
 		}
 	}
-	due := s.checkpointDue || s.backlog >= s.opts.CheckpointBytes
+	due := s.checkpointDue || max(s.backlog, s.reclaimable) >= s.opts.CheckpointBytes
 	if s.running != nil || !due {
 		return nil
 	}
@@ -93,6 +95,7 @@ func (s *Shard) begin() (*checkpoint, error) {
 	}
 	s.running = cp
 	s.removed = nil
+	s.reclaimable = 0
 	s.checkpointDue = false
 	s.checkpointAt = time.Time{}
 	if s.wal == nil {

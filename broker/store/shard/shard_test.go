@@ -129,6 +129,31 @@ func TestDeletedBytesLeaveTheDisk(t *testing.T) {
 	}
 }
 
+// An operator who purges a full disk must not wait for the timed checkpoint.
+func TestLargeRemovalFreesItsSegmentsAtOnce(t *testing.T) {
+	for name, remove := range map[string]func(*Tail){
+		"trim":   func(tail *Tail) { tail.Trim(200) },
+		"delete": func(tail *Tail) { tail.Delete(spans(1, 199)) },
+	} {
+		disk := vfstest.New(1)
+		s := openSolo(t, smallOptions(disk))
+		create(t, s, orders, Config{Raw: true})
+		check(t, commit(s, func(w *Writer) { w.Tail(orders).Append(message(1, "a", "the oldest")) }))
+		publish(t, s, orders, 200)
+		check(t, s.Checkpoint())
+		check(t, settle(s))
+		check(t, commit(s, func(w *Writer) { remove(w.Tail(orders)) }))
+		for _, elapsed := range []time.Duration{0, maintenanceInterval} { // a rewrite needs a second checkpoint
+			s.Tick(epoch.Add(elapsed))
+			check(t, s.Process())
+			check(t, settle(s))
+		}
+		if names := filesWith(disk, "the oldest"); names != nil {
+			t.Errorf("%s: the oldest entry is still in %v", name, names)
+		}
+	}
+}
+
 func TestRemovedPartEndsItsReadersAndFiles(t *testing.T) {
 	disk := vfstest.New(1)
 	s := openSolo(t, smallOptions(disk))
