@@ -416,3 +416,23 @@ func TestListenerRetriesBusyBroker(t *testing.T) {
 		return err
 	})
 }
+
+// A region has one address, such as a load balancer in link.via. It led to a slave when the connection was opened.
+func TestQueriesFollowTheMasterBehindOneAddress(t *testing.T) {
+	master, d := region(t)
+	slave, _ := region(t)
+	defer d.Close()
+	listen(t, master, d, nil)
+	balancer := testkit.StartProxy(t, strings.TrimPrefix(slave.URL(), "nats://"))
+	d.Addresses = func(geo.Region) []string { return []string{balancer.Addr()} }
+	if _, err := d.Ask(deadline(t), "us-east", nil); !errors.Is(err, mirror.ErrNoSource) {
+		t.Fatalf("%v, want ErrNoSource", err)
+	}
+
+	balancer.Retarget(strings.TrimPrefix(master.URL(), "nats://"))
+	d.queryConn("us-east").dialled = time.Now().Add(-avoidPeriod)
+	testkit.Await(t, avoidPeriod, func(ctx context.Context) error {
+		_, err := d.Ask(ctx, "us-east", nil)
+		return err
+	})
+}

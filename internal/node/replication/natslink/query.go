@@ -32,8 +32,8 @@ type queryConn struct {
 	nc      *nats.Conn
 	address string        // address that nc is connected to
 	dialing chan struct{} // closed when the dial completes; nil if none is in progress
-	failed  time.Time
-	err     error
+	dialled time.Time     // when the last dial completed
+	err     error         // its result
 }
 
 // Ask implements mirror.Querier. It sends a query to any source of region to, or to a specific node. All requests to one
@@ -79,6 +79,10 @@ func (d *Dialer) request(ctx context.Context, to geo.Region, request *nats.Msg) 
 			if tries > 1 {
 				d.avoid(a.leave(nc))
 				continue
+			}
+			// The only address may be a load balancer's, which now leads to a new master.
+			if request.Subject == querySubject && a.age() >= avoidPeriod {
+				a.discard(nc)
 			}
 			return nil, fmt.Errorf("query %s: %w", to, mirror.ErrNoSource)
 		}
@@ -158,7 +162,7 @@ func (c *queryConn) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *
 		return c.nc, false, nil
 	}
 	if c.dialing == nil {
-		if c.err != nil && time.Since(c.failed) < redialDelay {
+		if c.err != nil && time.Since(c.dialled) < redialDelay {
 			return nil, false, c.err
 		}
 		c.dialing = make(chan struct{})
@@ -200,9 +204,9 @@ func (c *queryConn) dial(d *Dialer, to geo.Region) {
 	c.nc = nc
 	c.address = address
 	c.err = err
-	c.failed = time.Now()
+	c.dialled = time.Now()
 	if len(addresses) == 0 {
-		c.failed = time.Time{} // nothing was tried, and gossip may know an address by the next request
+		c.dialled = time.Time{} // nothing was tried, and gossip may know an address by the next request
 	}
 	close(c.dialing)
 	c.dialing = nil
@@ -212,6 +216,13 @@ func (d *Dialer) isClosed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return d.closed
+}
+
+// age returns the time since the last dial.
+func (c *queryConn) age() time.Duration {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Since(c.dialled)
 }
 
 // leave closes nc and returns its address, or "" if another connection has replaced it.
