@@ -24,7 +24,7 @@ const (
 type Sealer struct {
 	ID     geo.CommitLog
 	Log    OriginLog
-	Logger *slog.Logger
+	Logger *slog.Logger // names the log
 
 	trimmed geo.Block // first block that may still have a seal; used only by Run
 
@@ -97,7 +97,7 @@ func (s *Sealer) setProblem(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if text != "" && text != s.problem {
-		s.Logger.Error("could not seal", "log", s.ID.Stream(), "error", err)
+		s.Logger.Error("could not seal", "error", err)
 	}
 	s.problem = text
 }

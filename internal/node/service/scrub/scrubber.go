@@ -41,6 +41,7 @@ type Config struct {
 	Every time.Duration
 	// Recent is how much of the log is read first at startup, in origin time before the newest seal. The default is 4 minutes.
 	Recent time.Duration
+	// Logger has an attribute that names the log.
 	Logger *slog.Logger
 }
 
@@ -204,14 +205,14 @@ func (s *Scrubber) markRepaired(block geo.Block) {
 	}
 	s.failures.forget(block)
 	s.count(func(status *Status) { status.Repaired++ })
-	s.cfg.Logger.Info("a corrupt block is intact again", "log", s.cfg.Log.Stream(), "block", block)
+	s.cfg.Logger.Info("a corrupt block is intact again", "block", block)
 }
 
 // repair records that a block is corrupt, and tries to repair it. If that fails, retry tries again.
 func (s *Scrubber) repair(ctx context.Context, seal geo.Seal, broken *mirror.BlockError) {
 	if s.failures.fail(broken, time.Now()) {
 		s.count(func(status *Status) { status.Failures++ })
-		s.cfg.Logger.Error("a block does not match the origin's seal", "log", s.cfg.Log.Stream(), "block", seal.Block, "error", broken)
+		s.cfg.Logger.Error("a block does not match the origin's seal", "block", seal.Block, "error", broken)
 	}
 	s.cfg.Repairer.Repair(ctx, seal.Block.Range())
 	var problem error

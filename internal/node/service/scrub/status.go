@@ -89,7 +89,7 @@ func (s *Scrubber) setProblem(err error) {
 	s.status.Problem = text
 	s.mu.Unlock()
 	if text != "" && text != before {
-		s.cfg.Logger.Warn("could not scrub", "log", s.cfg.Log.Stream(), "error", err)
+		s.cfg.Logger.Warn("could not scrub", "error", err)
 	}
 }
 
