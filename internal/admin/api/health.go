@@ -112,6 +112,8 @@ type Disk struct {
 	State  DiskState  `json:"state"`
 	Free   uint64     `json:"free_bytes"`
 	Total  uint64     `json:"total_bytes"`
+	// MaxStore means that Free and Total are those of broker.max_store, which is scarcer than the disk.
+	MaxStore bool `json:"max_store,omitempty"`
 	// StopReplicas and FenceOrigins are the configured thresholds in percent.
 	StopReplicas int       `json:"stop_replicas"`
 	FenceOrigins int       `json:"fence_origins"`

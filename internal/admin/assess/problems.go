@@ -331,18 +331,19 @@ func diskProblems(d api.Disk, regionWritable bool) []api.Problem {
 	if ratio, ok := d.Ratio(); ok {
 		free = fmt.Sprintf("%.1f %%", 100*ratio)
 	}
+	space, remedy := "its disk", "free some space"
+	if d.MaxStore {
+		space, remedy = "broker.max_store", "raise it or lower the logs' retention,"
+	}
+	has := fmt.Sprintf("%s/%s has %s of %s free", d.Region, d.Node, free, space)
 	switch d.State {
 	case api.DiskLow:
-		p.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: its replicas have stopped; free some space and they resume automatically",
-			d.Region, d.Node, free, d.StopReplicas)
+		p.Text = fmt.Sprintf("%s, below %d %%: its replicas have stopped; %s and they resume automatically", has, d.StopReplicas, remedy)
 	case api.DiskFull:
+		p.Text = fmt.Sprintf("%s, below %d %%: producers are refused there; %s and its logs reopen automatically", has, d.FenceOrigins, remedy)
 		if regionWritable {
-			p.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%; free some space and it resumes automatically",
-				d.Region, d.Node, free, d.FenceOrigins)
-			break
+			p.Text = fmt.Sprintf("%s, below %d %%; %s and it resumes automatically", has, d.FenceOrigins, remedy)
 		}
-		p.Text = fmt.Sprintf("%s/%s has %s of its disk free, below %d %%: producers are refused there; free some space and its logs reopen automatically",
-			d.Region, d.Node, free, d.FenceOrigins)
 	case api.DiskStalled:
 		p.Text = fmt.Sprintf("the disk of %s/%s (%s) does not complete writes: check the volume and its storage system; the node resumes automatically",
 			d.Region, d.Node, d.Directory)

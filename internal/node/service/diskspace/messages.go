@@ -7,15 +7,19 @@ import (
 )
 
 // resource names the disk or the store, and the remedy when it is full.
-type resource struct{ name, remedy string }
+type resource struct {
+	name, remedy string
+	isStore      bool
+}
 
 // scarcest returns the disk or the store, whichever has the smaller free fraction.
 func (m *Monitor) scarcest() (free, total uint64, what resource) {
 	u := m.watcher.Usage()
 	if onDisk := (Usage{Free: u.Free, Total: u.Total}); u.FreeFraction() < onDisk.FreeFraction() {
 		return u.Limit - min(u.Used, u.Limit), u.Limit, resource{
-			name:   fmt.Sprintf("the store of node %s, broker.max_store (%s),", m.cfg.Node, m.cfg.MaxStore),
-			remedy: "raise broker.max_store and restart the node, or lower the logs' retention",
+			name:    fmt.Sprintf("the store of node %s, broker.max_store (%s),", m.cfg.Node, m.cfg.MaxStore),
+			remedy:  "raise broker.max_store and restart the node, or lower the logs' retention",
+			isStore: true,
 		}
 	}
 	return u.Free, u.Total, resource{name: "the disk of node " + m.cfg.Node, remedy: "free some space"}

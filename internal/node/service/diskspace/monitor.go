@@ -87,7 +87,7 @@ func (m *Monitor) Check() {
 	state, _ := m.watcher.Check()
 	free, total, what := m.scarcest()
 	now := api.Disk{
-		Region: m.cfg.Region, Node: m.cfg.Node, Directory: m.cfg.Dir, State: states[state], Free: free, Total: total,
+		Region: m.cfg.Region, Node: m.cfg.Node, Directory: m.cfg.Dir, State: states[state], Free: free, Total: total, MaxStore: what.isStore,
 	}
 	if before := m.set(now, what); before != now.State && (before != "" || now.State != api.DiskOK) {
 		m.cfg.Changed(fmt.Sprintf("%s is %s: %.1f %% free", what.name, now.State, 100*m.watcher.Usage().FreeFraction()))

@@ -87,7 +87,7 @@ func TestFullStoreReportsMaxStore(t *testing.T) {
 		r := newTest(1000)
 		r.stored = 960
 		r.check(t, api.DiskFull, "raise broker.max_store", "the store of node n1, broker.max_store (1kB)")
-		if now := r.Now(); now.Free != 40 || now.Total != 1000 {
+		if now := r.Now(); now.Free != 40 || now.Total != 1000 || !now.MaxStore {
 			t.Errorf("%+v", now)
 		}
 		r.stored = 0
