@@ -12,7 +12,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/configs"
+	"geomq/geo"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 func TestSlowMastersAreKilledWithSyncFlush(t *testing.T) { mastersAreKilled(t, configs.FlushSync, 50) }
@@ -98,4 +100,33 @@ func TestSlowLeaderPowerCut(t *testing.T) {
 	if account := checkConverged(t, r, load); account.Lost.Len() > 0 {
 		t.Errorf("I1: %d acknowledged messages were lost", account.Lost.Len())
 	}
+}
+
+// A broker that is elected while it starts asks the other regions where the log ends. The brokers that kept running accept publishes
+// meanwhile, so eu-west reports a later end than the leader has read. That is no sign of a lost tail.
+func TestSlowStartingLeaderKeepsTheEpochOfAGrowingLog(t *testing.T) {
+	r := cluster(t, configs.FlushSync, false)
+	load := StartWorkload(t, r, 400, testkit.Seed(t), "us-east")
+	reached(t, load, "eu-west", "us-east", 100)
+	epochs := func() geo.Epochs {
+		return must.Get(NewHistory().readCopyWithRetry(t.Context(), r.All()[0], stream("us-east")))(t).Epochs
+	}
+	before := epochs()
+	r.path(t, "us-east", "eu-west").Delay(100 * time.Millisecond) // of the queries, but not of the link to eu-west
+	for elected := 0; elected < 4; {
+		leader := r.Master(t, "us-east")
+		follower := slices.DeleteFunc(r.Nodes("us-east"), func(node string) bool { return node == leader })[0]
+		r.Kill(t, follower)
+		r.Kill(t, leader)
+		r.Restart(t, leader)
+		if r.Master(t, "us-east") == leader {
+			elected++
+		}
+		r.Restart(t, follower)
+		progress(t, load)
+	}
+	if after := epochs(); !slices.Equal(after, before) {
+		t.Errorf("the epochs have changed from %s to %s", before.Describe(), after.Describe())
+	}
+	checkConverged(t, r, load)
 }

@@ -316,7 +316,7 @@ func (origin *Origin) openLog(ctx context.Context, fresh bool) error {
 		if err == nil || ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if errors.Is(err, errRegionsChanged) {
+		if errors.Is(err, errOutdated) {
 			continue
 		}
 		origin.fail(err)

@@ -27,8 +27,8 @@ const (
 	maxAttempts = 20
 )
 
-// errRegionsChanged ends a run that may be waiting for a region that is no longer needed, or does not query a new one.
-var errRegionsChanged = errors.New("the log's regions have changed")
+// errOutdated ends a run whose facts no longer hold. The next run begins at once.
+var errOutdated = errors.New("the log or its regions have changed during the recovery")
 
 // recovery recovers one log of this region: it queries the other regions and executes the decisions of package
 // internal/node/replication/recovery/machine. One goroutine runs it.
@@ -54,6 +54,9 @@ type recovery struct {
 	confirmers int // the result of Confirmations.Required at the start
 
 	fresh bool // see checkpoint.Facts
+	// end is the log's last offset at the start. fenced is set once that has been confirmed behind a fence.
+	end    geo.Offset
+	fenced bool
 }
 
 // queriedRegions returns the regions of a log, except those whose removal this node knows but has yet to apply. After a
@@ -99,7 +102,7 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 	return &recovery{
 		origin: l, held: held, machine: machine.New(facts), start: time.Now(), regions: regions,
 		answers: make(chan answer, len(regions)), queries: map[geo.Region]query{}, rebuilding: rebuilding, confirmers: confirmers,
-		fresh: facts.Fresh,
+		fresh: facts.Fresh, end: own.Last,
 	}, nil
 }
 
@@ -108,14 +111,8 @@ func newRecovery(ctx context.Context, l *Origin, fresh bool) (*recovery, error) 
 func (rec *recovery) run(ctx context.Context) error {
 	defer rec.origin.needsOperator.Store(false)
 	if rec.machine.UncleanReason() != "" {
-		// The gate blocks new publishes; the fence also blocks those that have passed it.
-		rec.showStep("waits for its broker to store the messages in flight")
-		if _, err := rec.held.Fence(ctx); err != nil {
+		if err := rec.fence(ctx); err != nil {
 			return err
-		}
-		if rec.origin.manager.Role.SharesStreams() {
-			rec.showStep("waits for the other brokers to send the entries that this one is missing")
-			_ = rec.origin.manager.Repairer.RepairMissing(ctx, rec.origin.ID, nil) // the survey finds whatever is left
 		}
 		rec.reserveQueryTime()
 	}
@@ -123,6 +120,9 @@ func (rec *recovery) run(ctx context.Context) error {
 		var event machine.Event
 		var err error
 		if rec.machine.NeedsScan() {
+			if err := rec.fence(ctx); err != nil {
+				return err
+			}
 			rec.showStep("is being searched for missing entries")
 			if event, err = rec.firstSurvey(ctx); err != nil {
 				return err
@@ -136,7 +136,7 @@ func (rec *recovery) run(ctx context.Context) error {
 		switch step := decision.(type) {
 		case machine.Wait:
 			if rec.isOutdated() {
-				return errRegionsChanged
+				return errOutdated
 			}
 			event = rec.wait(ctx, step)
 		case machine.Compare:
@@ -172,6 +172,32 @@ func (rec *recovery) run(ctx context.Context) error {
 	}
 }
 
+// fence stops all writes to a log whose tail may be lost. This node's gate does not suffice: publishes may have passed it, and the
+// other brokers of a cluster may have had the log open all along. If it has grown, a region that seemed to have more of it may only
+// have answered after the end was read, so the run starts again.
+func (rec *recovery) fence(ctx context.Context) error {
+	if rec.fenced {
+		return nil
+	}
+	rec.showStep("waits for its broker to store the messages in flight")
+	if err := rec.origin.markClosed(ctx); err != nil {
+		return err
+	}
+	own, err := rec.held.Extent(ctx)
+	if err != nil {
+		return err
+	}
+	if own.Last != rec.end {
+		return errOutdated
+	}
+	rec.fenced = true
+	if rec.origin.manager.Role.SharesStreams() {
+		rec.showStep("waits for the other brokers to send the entries that this one is missing")
+		_ = rec.origin.manager.Repairer.RepairMissing(ctx, rec.origin.ID, nil) // the survey finds whatever is left
+	}
+	return nil
+}
+
 // isOutdated reports whether the regions that the log waits for have changed since the run began.
 func (rec *recovery) isOutdated() bool {
 	confirmers := rec.origin.manager.Confirmations.Required(rec.origin.ID)
@@ -187,7 +213,8 @@ func (rec *recovery) reserveQueryTime() {
 // incomplete one.
 func (rec *recovery) retry(ctx context.Context, work func() (machine.Event, error)) (event machine.Event, err error) {
 	for range maxAttempts {
-		if event, err = work(); err == nil || ctx.Err() != nil {
+		event, err = work()
+		if err == nil || errors.Is(err, errOutdated) || ctx.Err() != nil {
 			break
 		}
 		rec.origin.fail(err)

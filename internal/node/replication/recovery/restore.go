@@ -168,6 +168,10 @@ func (rec *recovery) newEpoch(ctx context.Context, step machine.NewEpoch) (machi
 	if err != nil {
 		return nil, err
 	}
+	// Another broker has led meanwhile and removed the fence. The table would exclude the entries that it has acknowledged.
+	if last >= step.Skip.First && last != step.Skip.Last {
+		return nil, errOutdated
+	}
 	for _, r := range step.Retire {
 		if err := rec.held.Retire(ctx, r, step.Why); err != nil {
 			return nil, err
