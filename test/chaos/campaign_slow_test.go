@@ -58,7 +58,7 @@ func TestSlowCampaign(t *testing.T) {
 	var running sync.WaitGroup
 	slots := make(chan struct{}, workers)
 	for seed := first; seed <= last; seed++ {
-		for _, m := range append(slices.Clone(mixes), featureMix(seed), initMix, initConfirmMix, damageMix, rpoMix, retriesMix, volumeMix, rateMix) {
+		for _, m := range append(basicMixes(seed), featureMix(seed), initMix, initConfirmMix, damageMix, rpoMix, retriesMix, volumeMix, rateMix) {
 			slots <- struct{}{}
 			running.Go(func() {
 				defer func() { <-slots }()

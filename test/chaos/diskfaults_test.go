@@ -9,93 +9,100 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// allowUnsyncedLoss tells the checker that a region has lost power. That excuses a lost message only with flush: async.
-func (l *faultLab) allowUnsyncedLoss(region string, since time.Time) {
-	c := must.Get(configs.Load(l.regions.site(l.t, region).config))(l.t)
-	if c.Logs[0].Flush == configs.FlushAsync {
-		l.load.RecordDiskLoss(region, since)
+// allowLoss tells the checker that a node's disk has lost the writes after since. That excuses no lost message if the log has a quorum.
+func (l *faultLab) allowLoss(node string, since time.Time) {
+	if l.logOf(node).Mode != configs.ModeSync {
+		l.load.RecordDiskLoss(l.regions.site(l.t, node).region, since)
 	}
 }
 
-// powerCut cuts the power of one region.
+// allowUnsyncedLoss is like allowLoss for a node that has lost power, which may lose writes only with flush: async.
+func (l *faultLab) allowUnsyncedLoss(node string, since time.Time) {
+	if l.logOf(node).Flush == configs.FlushAsync {
+		l.allowLoss(node, since)
+	}
+}
+
+func (l *faultLab) logOf(node string) configs.Log {
+	return must.Get(configs.Load(l.regions.site(l.t, node).config))(l.t).Logs[0]
+}
+
+// powerCut cuts the power of one node.
 func powerCut(l *faultLab) fault {
-	region := l.anyRegion()
+	node := l.anyNode()
 	var since time.Time
-	return fault{name: "power cut", target: region,
-		begin: func() { since = l.regions.PowerCut(l.t, l.rng, region) },
+	return fault{name: "power cut", target: node,
+		begin: func() { since = l.regions.PowerCut(l.t, l.rng, node) },
 		end: func() {
-			l.allowUnsyncedLoss(region, since)
-			l.regions.Restart(l.t, region)
+			l.allowUnsyncedLoss(node, since)
+			l.restart(node)
 		}}
 }
 
-// powerCutEverywhere cuts the power of all regions at once.
+// powerCutEverywhere cuts the power of all nodes at once.
 func powerCutEverywhere(l *faultLab) fault {
-	var names []string
-	for _, r := range l.regions.All() {
-		names = append(names, r.Name)
+	var nodes []string
+	for _, s := range l.regions.sites {
+		nodes = append(nodes, s.Name)
 	}
 	var since time.Time
 	return fault{name: "power cut everywhere", alone: true,
-		begin: func() { since = l.regions.PowerCut(l.t, l.rng, names...) },
+		begin: func() { since = l.regions.PowerCut(l.t, l.rng, nodes...) },
 		end: func() {
-			for _, name := range names {
-				l.allowUnsyncedLoss(name, since)
-				l.regions.Launch(l.t, name)
+			for _, node := range nodes {
+				l.allowUnsyncedLoss(node, since)
 			}
-			for _, name := range names {
-				l.regions.site(l.t, name).awaitReady(l.t)
-			}
+			l.restart(nodes...)
 		}}
 }
 
-// oldImage snapshots a region's disk and restores the snapshot when the fault ends.
+// oldImage snapshots a node's disk and restores the snapshot when the fault ends.
 func oldImage(l *faultLab) fault {
-	region := l.anyRegion()
+	node := l.anyNode()
 	var image *Image
-	return fault{name: "old image", target: region, alone: true,
-		begin: func() { image = l.regions.Image(l.t, region) },
+	return fault{name: "old image", target: node, alone: true,
+		begin: func() { image = l.regions.Image(l.t, node) },
 		end: func() {
-			l.regions.Kill(l.t, region)
-			l.regions.RestoreImage(l.t, region, image)
+			l.regions.Kill(l.t, node)
+			l.regions.RestoreImage(l.t, node, image)
 			l.sleep(l.between(50*time.Millisecond, time.Second))
-			l.load.RecordDiskLoss(region, image.Taken)
-			l.regions.Restart(l.t, region)
+			l.allowLoss(node, image.Taken)
+			l.restart(node)
 		}}
 }
 
-// wipe erases a region's disk.
+// wipe erases a node's disk.
 func wipe(l *faultLab) fault {
-	region := l.anyRegion()
-	return fault{name: "wipe", target: region, alone: true,
+	node := l.anyNode()
+	return fault{name: "wipe", target: node, alone: true,
 		begin: func() {
-			l.regions.Kill(l.t, region)
-			l.regions.Wipe(l.t, region)
+			l.regions.Kill(l.t, node)
+			l.regions.Wipe(l.t, node)
 		},
 		end: func() {
-			l.load.RecordDiskLoss(region, time.Time{})
-			l.regions.Restart(l.t, region)
+			l.allowLoss(node, time.Time{})
+			l.restart(node)
 		}}
 }
 
-// corruptChunk corrupts a chunk of any log in a killed region, but not the newest. Until there is such a chunk, it only kills a node.
+// corruptChunk corrupts a chunk of any log in a killed node, but not the newest. Until there is such a chunk, it only kills a node.
 func corruptChunk(l *faultLab) fault {
-	region, origin, choice := l.anyRegion(), l.anyRegion(), l.rng.Int()
-	data := l.regions.site(l.t, region).data
+	node, origin, choice := l.anyNode(), l.anyRegion(), l.rng.Int()
+	data := l.regions.site(l.t, node).data
 	id := geo.CommitLog{Log: Log, Queue: geo.SoleQueue, Origin: geo.Region(origin)}
 	chunks := storetest.Chunks(data, id)
 	if len(chunks) < 2 {
 		return kill(l)
 	}
 	offset := chunks[choice%(len(chunks)-1)].Offsets.Last
-	return fault{name: "corrupt chunk", target: region, alone: true,
+	return fault{name: "corrupt chunk", target: node, alone: true,
 		begin: func() {
 			l.recover() // other regions have the chunk's entries
-			l.regions.Kill(l.t, region)
+			l.regions.Kill(l.t, node)
 			storetest.Corrupt(l.t, data, id, offset)
 		},
 		end: func() {
-			l.regions.Restart(l.t, region)
+			l.regions.Restart(l.t, node)
 			l.recordError(l.verified()) // which finds the damage
 		}}
 }

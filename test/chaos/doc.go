@@ -36,6 +36,10 @@
 // producer publishes up to 400 messages per second and retries unacknowledged ones with the same ID, and a reader
 // records every offset.
 //
+// The seed modulo 4 selects the topology of us-east: one broker (0), a cluster (1), a master and a slave (2), or three brokers
+// with one copy of each log, as in multi-master (3). Process and disk faults then target single brokers, and cuts spare gossip.
+// A cluster may lose no acknowledged message with a disk.
+//
 //   - "kill -9 and restart" kills up to three processes at once, some again during startup.
 //   - "cuts" resets or black-holes up to two paths between regions, or makes them one-way or half-open.
 //   - "stop and continue" freezes a process for up to 8 s.
@@ -48,7 +52,7 @@
 //     remove and add, failover and failback. A group consumes the virtual stream meanwhile. It must process every
 //     message, and repeat none that it acknowledged while all regions were healthy.
 //   - "regions of several brokers" kills or freezes brokers, with the modes sync and async.
-//   - "corrupt chunks" kills a region, and then changes a byte in a segment of one of its logs.
+//   - "corrupt chunks" kills a broker, and then changes a byte in a segment of one of its logs.
 //
 // # The rate mix
 //

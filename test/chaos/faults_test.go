@@ -26,6 +26,8 @@ type mix struct {
 	padding int
 	// brokers is Options.Brokers. Faults target one broker instead of a region.
 	brokers map[string]int
+	// proxyAll is Options.ProxyAll.
+	proxyAll bool
 	// custom, if set, runs the mix on a deployment of its own. Of the other fields, only name is used.
 	custom func(*testing.T, *result)
 }
@@ -63,7 +65,8 @@ var mixes = []mix{
 		configure: flushAsync, draw: []func(*faultLab) fault{powerCut, powerCut, powerCutEverywhere}},
 	{name: "lost regions and orders", maxFaults: 3, minDuration: time.Second, maxDuration: 10 * time.Second, network: healthyNetwork, group: true, configure: fastFailback,
 		draw: []func(*faultLab) fault{
-			loss("kill", (*Regions).Kill, (*Regions).Launch), loss("stop", (*Regions).Stop, (*Regions).Continue), loss("isolate", (*Regions).isolate, (*Regions).rejoin),
+			loss("kill", onAllNodes((*Regions).Kill), onAllNodes((*Regions).Launch)), loss("stop", onAllNodes((*Regions).Stop), onAllNodes((*Regions).Continue)),
+			loss("isolate", (*Regions).isolate, (*Regions).rejoin),
 			command("region drain REGION"), command("region drain REGION"), command("failover --from REGION"), command("failback REGION"),
 			command("region rebuild REGION"), command("region rebuild REGION --set-aside"), command("region remove REGION"), command("region remove REGION"), command("region add REGION"),
 			command("region drain REGION --dry-run"), command("failover --from REGION --dry-run"), command("group reset BILLING --to beginning --dry-run"),
@@ -93,7 +96,7 @@ func kill(l *faultLab) fault {
 	node := l.anyNode()
 	return fault{name: "kill", target: node,
 		begin: func() { l.regions.Kill(l.t, node) },
-		end:   func() { l.regions.Restart(l.t, node) }}
+		end:   func() { l.restart(node) }}
 }
 
 // killTwice kills a node, and kills it again during startup.
@@ -105,7 +108,7 @@ func killTwice(l *faultLab) fault {
 			l.regions.Launch(l.t, node)
 			l.sleep(after)
 			l.regions.Kill(l.t, node)
-			l.regions.Restart(l.t, node)
+			l.restart(node)
 		}}
 }
 

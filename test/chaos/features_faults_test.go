@@ -55,7 +55,7 @@ func (l *faultLab) onNodes(name, region string, nodes []string, freeze bool) fau
 	}
 	f.end = func() {
 		if !freeze {
-			l.restart(nodes)
+			l.restart(nodes...)
 			return
 		}
 		for _, node := range nodes {
@@ -66,13 +66,6 @@ func (l *faultLab) onNodes(name, region string, nodes []string, freeze bool) fau
 		return l.withLoss(f, false)
 	}
 	return f
-}
-
-// restart does not wait: a node may not become ready before the other faults of the round have ended.
-func (l *faultLab) restart(nodes []string) {
-	for _, node := range nodes {
-		l.regions.Launch(l.t, node)
-	}
 }
 
 // withLoss records that the fault may destroy what its target has not replicated.
@@ -198,7 +191,7 @@ func wipeRegion(l *faultLab) fault {
 		begin: func() { l.wipeNodes(nodes) },
 		end: func() {
 			l.load.RecordDiskLoss(region, time.Time{})
-			l.restart(nodes)
+			l.restart(nodes...)
 		}}, true)
 }
 
@@ -219,7 +212,7 @@ func restoreRegion(l *faultLab) fault {
 			}
 			l.mustSucceed(args...)
 			l.load.RecordDiskLoss(region, time.Time{})
-			l.restart(nodes)
+			l.restart(nodes...)
 		}}, true)
 }
 

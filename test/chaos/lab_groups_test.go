@@ -59,6 +59,15 @@ func loss(name string, lose, back func(*Regions, testing.TB, string)) func(*faul
 	}
 }
 
+// onAllNodes turns an action on a node into one on a region.
+func onAllNodes(act func(*Regions, testing.TB, string)) func(*Regions, testing.TB, string) {
+	return func(r *Regions, t testing.TB, region string) {
+		for _, node := range r.Nodes(region) {
+			act(r, t, node)
+		}
+	}
+}
+
 // command returns a fault that runs an operator command on a region, regardless of its state. The command may be
 // refused, or finish after the round.
 func command(line string) func(*faultLab) fault {

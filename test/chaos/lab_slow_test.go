@@ -14,10 +14,11 @@ import (
 
 // TestSlowLab runs every fault mix for GEOMQ_LAB_SECONDS, 20 by default.
 func TestSlowLab(t *testing.T) {
-	for _, m := range mixes {
+	seed := testkit.Seed(t)
+	for _, m := range basicMixes(seed) {
 		t.Run(m.name, func(t *testing.T) {
 			t.Parallel()
-			m.run(t, testkit.Seed(t), labTime(t))
+			m.run(t, seed, labTime(t))
 		})
 	}
 }

@@ -31,6 +31,7 @@ type faultLab struct {
 	result    *result
 	groupLoad *groupWorkload     // or nil
 	commands  []*testkit.Process // operator commands that may still be running
+	restarted []string           // the nodes that awaitRestarted has yet to wait for
 	// away are the periods from a region's failure to its failback. The last one has no end while a region is down.
 	away []outage
 
@@ -58,7 +59,7 @@ func (m mix) into(t *testing.T, r *result) {
 func (m mix) inject(t *testing.T, r *result) {
 	l := &faultLab{t: t, rng: rand.New(rand.NewPCG(r.Seed, 0)), result: r}
 	duration := time.Duration(r.Seconds * float64(time.Second))
-	l.regions = StartRegions(t, Options{CutGossip: m.brokers == nil, PowerCuts: m.disks, Configure: m.configure, Brokers: m.brokers})
+	l.regions = StartRegions(t, Options{CutGossip: m.brokers == nil, ProxyAll: m.proxyAll, PowerCuts: m.disks, Configure: m.configure, Brokers: m.brokers})
 	t.Cleanup(l.logFaults)
 	if m.group {
 		l.startGroup()
@@ -131,12 +132,29 @@ func (l *faultLab) round(m mix) {
 	for _, f := range active {
 		f.end()
 	}
+	l.awaitRestarted()
 	if l.rng.IntN(2) == 0 || alone {
 		if m.group {
 			l.awaitFailback()
 		}
 		l.recover()
 	}
+}
+
+// restart launches killed nodes. It does not wait: a node may not become ready before the other faults of the round have ended.
+func (l *faultLab) restart(nodes ...string) {
+	for _, node := range nodes {
+		l.regions.Launch(l.t, node)
+	}
+	l.restarted = append(l.restarted, nodes...)
+}
+
+// awaitRestarted waits until the nodes that restart has launched are ready.
+func (l *faultLab) awaitRestarted() {
+	for _, node := range l.restarted {
+		l.regions.site(l.t, node).awaitReady(l.t)
+	}
+	l.restarted = nil
 }
 
 func (l *faultLab) between(lo, hi time.Duration) time.Duration {
