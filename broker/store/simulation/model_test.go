@@ -311,7 +311,7 @@ func (w *world) unsettled(exactly bool) string {
 		}
 		for _, info := range b.shard.Parts() {
 			c, ok := w.scan(b, info.ID, 1)
-			if !ok || len(c.damage) > 0 || (info.Unclean && info.ID != temporary) {
+			if !ok || len(c.damage) > 0 || info.Unclean {
 				return fmt.Sprintf("%s at %s is unclean, or has damage at %v", info.ID, b.name, c.damage)
 			}
 			if exactly && info.ID == keys && !c.isCompacted() {

@@ -116,6 +116,12 @@ func (b *broker) lead(writer *shard.Writer) {
 		tail.BeginEpoch(w.reserved[id].ceiling + 1)
 		writer.Unlock()
 	}
+	// Its removal may have been lost, after a catch-up had already found its entries gone.
+	if info, _ := b.shard.Part(temporary); info.Unclean {
+		writer.Lock()
+		writer.Tail(temporary).Remove()
+		writer.Unlock()
+	}
 	if isUnclean {
 		w.lossAfter = nothingLost
 	}
