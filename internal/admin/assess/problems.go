@@ -331,11 +331,11 @@ func diskProblems(d api.Disk, regionWritable bool) []api.Problem {
 	if ratio, ok := d.Ratio(); ok {
 		free = fmt.Sprintf("%.1f %%", 100*ratio)
 	}
-	space, remedy := "its disk", "free some space"
+	space, remedy := "of its disk free", "free some space"
 	if d.MaxStore {
-		space, remedy = "broker.max_store", "raise it or lower the logs' retention,"
+		space, remedy = "of broker.max_store free", "raise it or lower the logs' retention,"
 	}
-	has := fmt.Sprintf("%s/%s has %s of %s free", d.Region, d.Node, free, space)
+	has := fmt.Sprintf("%s/%s has %s %s", d.Region, d.Node, free, space)
 	switch d.State {
 	case api.DiskLow:
 		p.Text = fmt.Sprintf("%s, below %d %%: its replicas have stopped; %s and they resume automatically", has, d.StopReplicas, remedy)
