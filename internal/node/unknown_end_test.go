@@ -99,9 +99,20 @@ func TestClusterTellsARecoveringOriginItsLastHeartbeat(t *testing.T) {
 	parallel.Long(t)
 	w, brokers := newCluster(t)
 	west := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
-	for range 3 {
+	w.awaitCopies(brokers[0], west, len(brokers)) // a new shard then changes its leader, and the heartbeats do not move with it
+	for _, leader := range brokers {
+		w.moveLead(west, leader)
 		used := w.publish(w.client("eu-west"), 10)
 		w.holds(brokers[0], west.Stream(), used)
+		testkit.Await(t, startTimeout, func(context.Context) error {
+			hasHeard := func(l api.Link) bool {
+				return l.Log == west.Log && l.Origin == west.Origin && !l.LastHeartbeat.IsZero()
+			}
+			if !slices.ContainsFunc(w.nodes[leader].Links(), hasHeard) {
+				return errors.New("the leader's link has no heartbeat yet")
+			}
+			return nil
+		})
 		w.wipe("eu-west")
 		w.start("eu-west")
 		w.await("eu-west")
