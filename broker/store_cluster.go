@@ -1,6 +1,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 
@@ -55,6 +56,9 @@ func (b *Broker) handOverShards(ctx context.Context, fit func(broker string) boo
 	}
 	return b.leads().HandOver(ctx, fit)
 }
+
+// DiskFailure returns why this broker cannot store some of its logs, or nil. In a cluster, it may still serve them through the other brokers.
+func (b *Broker) DiskFailure() error { return cmp.Or(b.engine.Failing(), b.store.Stuck()) }
 
 // Behind returns an error until this broker's copies of logs have caught up after its start, and while one cannot be opened.
 func (b *Broker) Behind() error {

@@ -50,7 +50,7 @@ func (s *statusExtension) show(to *api.Status, held []cluster.Held) {
 	defer cancel()
 	to.Buckets = s.components.buckets.Show(ctx)
 	if disk := s.shared.Disk.Now(); disk.State != "" {
-		if failing := s.shared.Broker.Engine().Failing(); failing != nil && disk.State != api.DiskFull { // a full disk is reported as the cause instead
+		if failing := s.shared.Broker.DiskFailure(); failing != nil && disk.State != api.DiskFull { // a full disk is reported as the cause instead
 			disk.State, disk.Problem = api.DiskFailing, failing.Error()
 		}
 		to.Disks = []api.Disk{disk}

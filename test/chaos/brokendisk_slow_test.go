@@ -70,6 +70,9 @@ func diskBreaks(t *testing.T, how func(*testing.T, *volume) (repair func())) {
 		progress(t, load)
 	}
 	stop()
+	if repair == nil { // it has no usable copy, so a rollout must not stop another broker
+		o.expectUnready(t, broken)
+	}
 	o.check(t, timers)
 	if out, code := testkit.Run(t, "status", "--admin", r.admin("us-east")); code == 0 || !strings.Contains(out, broken) {
 		t.Errorf("status ends with %d and does not name %s:\n%s", code, broken, out)

@@ -204,6 +204,23 @@ func (o *statusObserver) falseFor(l healthReport) time.Duration {
 	return longest
 }
 
+// expectUnready verifies that a node's last claim was not to be ready. It removes those claims, which hold although the node forwards publishes.
+func (o *statusObserver) expectUnready(t *testing.T, node string) {
+	t.Helper()
+	o.group.Wait()
+	ready := true
+	o.reports = slices.DeleteFunc(o.reports, func(l healthReport) bool {
+		if l.by != node || l.about != "readyz" {
+			return false
+		}
+		ready = l.healthy
+		return !ready
+	})
+	if ready {
+		t.Errorf("%s claims to be ready", node)
+	}
+}
+
 // check verifies that no claim was false for more than two heartbeats, allowing for scheduling delay.
 func (o *statusObserver) check(t *testing.T, timers timerMonitor) {
 	t.Helper()

@@ -71,6 +71,20 @@ func (s *Store) Behind() error {
 	return errStopped
 }
 
+// Stuck returns why one of this broker's shards cannot be opened, or nil.
+func (s *Store) Stuck() error {
+	e := s.engine.Load()
+	if e == nil {
+		return nil
+	}
+	for _, status := range e.Shards() {
+		if status.Stuck {
+			return errors.New(status.Error)
+		}
+	}
+	return nil
+}
+
 // Keeps is engine.Engine.Keeps.
 func (s *Store) Keeps(id geo.CommitLog) bool {
 	e := s.engine.Load()

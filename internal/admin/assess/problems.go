@@ -348,7 +348,7 @@ func diskProblems(d api.Disk, regionWritable bool) []api.Problem {
 		p.Text = fmt.Sprintf("the disk of %s/%s (%s) does not complete writes: check the volume and its storage system; the node resumes automatically",
 			d.Region, d.Node, d.Directory)
 	case api.DiskFailing:
-		p.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq restarts it; if that does not help, check the disk and its file system",
+		p.Text = fmt.Sprintf("the broker of %s/%s refuses writes (%s): geomq retries; if that does not help, check the disk and its file system",
 			d.Region, d.Node, cmp.Or(d.Problem, "after a disk error"))
 	default:
 		return nil

@@ -119,7 +119,7 @@ func TestProblemMessages(t *testing.T) {
 			"n3, a node of us-east, has not replicated for 15 s: check its disk; if another one fails, the region's logs stop accepting writes\n" +
 				"us-east/n3 has 0.0 % of its disk free, below 5 %; free some space and it resumes automatically"},
 		"a disk that fails": {apitest.ThreeRegionStatus(at, disk(api.Disk{Region: "us-east", Node: "n1", State: api.DiskFailing, Problem: "input/output error"})), true,
-			"the broker of us-east/n1 refuses writes (input/output error): geomq restarts it; if that does not help, check the disk and its file system"},
+			"the broker of us-east/n1 refuses writes (input/output error): geomq retries; if that does not help, check the disk and its file system"},
 		"a slave that is dead": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, pairOf(15)), apitest.Held("eu-west", 9)), true,
 			"us-east-2, a node of us-east, has not responded for 15 s: start it; without it the region has no copy to fail over to"},
 		"one of three brokers is dead": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, trio(15)), apitest.Held("us-east", 9, trio(15)), apitest.Held("eu-west", 9)), true,
