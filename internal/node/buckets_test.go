@@ -46,6 +46,8 @@ func (w *deployment) bucket(name geo.Bucket, home geo.Region, regions ...geo.Reg
 func (w *deployment) awaitValue(kv jetstream.KeyValue, key, value string, revision uint64) {
 	w.t.Helper()
 	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second) // a rebuild drops the gets in flight
+		defer cancel()
 		e, err := kv.Get(ctx, key)
 		if err == nil && (string(e.Value()) != value || e.Revision() != revision) {
 			err = fmt.Errorf("%s is %q with revision %d, not %q with %d", key, e.Value(), e.Revision(), value, revision)
