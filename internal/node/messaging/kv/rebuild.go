@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 
+	"geomq/broker"
 	"geomq/broker/access/tenants"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -24,8 +25,11 @@ type checked struct {
 // A mirror only appends: it notices neither that its source was truncated nor that it was replaced.
 func (mgr *Manager) dropStale(ctx context.Context, d Definition, log *logs.Log, state tenants.BucketState) error {
 	held, err := log.Lookup(ctx)
-	if err != nil {
+	if errors.Is(err, broker.ErrNoLog) { // a repair has removed it
 		return errors.Join(errStale, err)
+	}
+	if err != nil {
+		return err
 	}
 	extent, err := held.Extent(ctx)
 	if err != nil {
