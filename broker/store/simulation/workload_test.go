@@ -99,6 +99,10 @@ func (b *broker) lead(writer *shard.Writer) {
 		return
 	}
 	w.note("leads", b.name)
+	if b.disk.Crashed() { // during its start: it can neither read its parts nor commit anything
+		b.connect()
+		return
+	}
 	isUnclean := false
 	for _, id := range lasting {
 		info, exists := b.shard.Part(id)
