@@ -5,6 +5,7 @@ package wan
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -45,14 +46,24 @@ func incompressible(size int) []byte {
 	return body
 }
 
-// fill publishes incompressible bytes to a log in east.
+// fill publishes incompressible bytes to a log in east. A single publisher waits for the disk, and the link would keep up with it.
 func (d *deployment) fill(log string, bytes float64) {
 	d.t.Helper()
+	const publishers = 32
 	js := d.connect(east)
-	for range int(bytes / bodySize) {
-		_, err := js.Publish(d.t.Context(), log+".x", incompressible(bodySize))
-		must.NoError(d.t, err)
+	var left atomic.Int64
+	left.Store(int64(bytes / bodySize))
+	errs := make([]error, publishers)
+	var group sync.WaitGroup
+	for i := range errs {
+		group.Go(func() {
+			for errs[i] == nil && left.Add(-1) >= 0 {
+				_, errs[i] = js.Publish(d.t.Context(), log+".x", incompressible(bodySize))
+			}
+		})
 	}
+	group.Wait()
+	must.NoError(d.t, errors.Join(errs...))
 }
 
 // throughput returns the bytes per second of a log's backlog that west stores during a period.
