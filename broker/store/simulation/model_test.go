@@ -26,8 +26,9 @@ type model struct {
 	parts map[geo.CommitLog]*partModel
 	// applied is the result of highestIndex, and term the highest that it has seen applied.
 	applied, term uint64
-	// count is the last acknowledged value of saveCursors.
-	count int
+	// counts are the acknowledged values of saveCursors, and count is the current one.
+	counts []int
+	count  int
 	// mayBeUnclean is set once the shard cannot know that it has lost nothing.
 	mayBeUnclean bool
 	// lossAfter is the last index that the faults have left on a disk, until a leader has reported the loss. hasLost stays set.

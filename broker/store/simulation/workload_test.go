@@ -303,11 +303,13 @@ func saveCursors(w *world, writer *shard.Writer) {
 	count++
 	w.must(tail.SetMetadata(map[string]string{"count": strconv.Itoa(count)}))
 	tail.SaveCursors([]byte(strconv.Itoa(count)), w.chance(0.3))
+	before := w.count // a paused leader may acknowledge a value after its successor has acknowledged later ones
 	w.onCommit(writer, func() {
-		if count <= w.count {
+		if count <= before || (slices.Contains(w.counts, count) && !w.hasLost) {
 			w.failf("the counter has been set to %d after it was %d", count, w.count)
 		}
-		w.count = count
+		w.count = max(w.count, count)
+		w.counts = append(w.counts, count)
 	})
 }
 
