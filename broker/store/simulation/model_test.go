@@ -26,8 +26,8 @@ type model struct {
 	parts map[geo.CommitLog]*partModel
 	// applied is the result of highestIndex, and term the highest that it has seen applied.
 	applied, term uint64
-	// counts are the acknowledged values of saveCursors, and count is the current one.
-	counts []int
+	// counts has the acknowledged values of saveCursors since the last loss, and count is the current one.
+	counts map[int]bool
 	count  int
 	// mayBeUnclean is set once the shard cannot know that it has lost nothing.
 	mayBeUnclean bool
@@ -254,6 +254,7 @@ func (w *world) acceptLoss(b *broker, id geo.CommitLog, exists bool) geo.Ranges 
 	p.removed = nil
 	if info, _ := b.shard.Part(id); id == orders {
 		w.count = min(w.count, countOf(info))
+		w.counts = map[int]bool{}
 	}
 	return c.damage
 }

@@ -72,6 +72,7 @@ func (r *reservation) Covers(last geo.Offset) bool {
 func (w *world) initWorkload() {
 	w.dedupeWindow = pick(w, []time.Duration{3 * time.Second, time.Hour})
 	w.reserved = map[geo.CommitLog]*reservation{orders: {}, keys: {}, replica: {}}
+	w.counts = map[int]bool{}
 	w.parts = map[geo.CommitLog]*partModel{}
 	for _, id := range lasting {
 		w.parts[id] = newPartModel()
@@ -303,13 +304,14 @@ func saveCursors(w *world, writer *shard.Writer) {
 	count++
 	w.must(tail.SetMetadata(map[string]string{"count": strconv.Itoa(count)}))
 	tail.SaveCursors([]byte(strconv.Itoa(count)), w.chance(0.3))
-	before := w.count // a paused leader may acknowledge a value after its successor has acknowledged later ones
+	// A paused leader may acknowledge a value after its successor has acknowledged later ones, or after a loss.
+	before, acknowledged := w.count, w.counts
 	w.onCommit(writer, func() {
-		if count <= before || (slices.Contains(w.counts, count) && !w.hasLost) {
+		if count <= before || acknowledged[count] {
 			w.failf("the counter has been set to %d after it was %d", count, w.count)
 		}
 		w.count = max(w.count, count)
-		w.counts = append(w.counts, count)
+		acknowledged[count] = true
 	})
 }
 
