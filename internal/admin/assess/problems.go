@@ -333,7 +333,7 @@ func diskProblems(d api.Disk, regionWritable bool) []api.Problem {
 	}
 	space, remedy := "of its disk free", "free some space"
 	if d.MaxStore {
-		space, remedy = "of broker.max_store free", "raise it or lower the logs' retention,"
+		space, remedy = "of broker.max_store free", "lower the logs' retention, or raise it and restart the node,"
 	}
 	has := fmt.Sprintf("%s/%s has %s %s", d.Region, d.Node, free, space)
 	switch d.State {

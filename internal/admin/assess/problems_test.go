@@ -114,7 +114,7 @@ func TestProblemMessages(t *testing.T) {
 		"a disk with none": {apitest.ThreeRegionStatus(at, disk(api.Disk{Region: "us-east", Node: "n1", State: api.DiskFull, Free: 41, Total: 1000, FenceOrigins: 5})), true,
 			"us-east/n1 has 4.1 % of its disk free, below 5 %: producers are refused there; free some space and its logs reopen automatically"},
 		"a store at its limit": {apitest.ThreeRegionStatus(at, disk(api.Disk{Region: "us-east", Node: "n1", State: api.DiskFull, MaxStore: true, Free: 41, Total: 1000, FenceOrigins: 5})), true,
-			"us-east/n1 has 4.1 % of broker.max_store free, below 5 %: producers are refused there; raise it or lower the logs' retention, and its logs reopen automatically"},
+			"us-east/n1 has 4.1 % of broker.max_store free, below 5 %: producers are refused there; lower the logs' retention, or raise it and restart the node, and its logs reopen automatically"},
 		"one of three brokers has a full disk": {apitest.ThreeRegionStatus(at, apitest.Held("us-east", 9, trio(15)), apitest.Held("eu-west", 9), disk(api.Disk{Region: "us-east", Node: "n3", State: api.DiskFull, Total: 1000, FenceOrigins: 5})), true,
 			"n3, a node of us-east, has not replicated for 15 s: check its disk; if another one fails, the region's logs stop accepting writes\n" +
 				"us-east/n3 has 0.0 % of its disk free, below 5 %; free some space and it resumes automatically"},
