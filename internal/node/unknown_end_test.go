@@ -105,10 +105,10 @@ func TestClusterTellsARecoveringOriginItsLastHeartbeat(t *testing.T) {
 		used := w.publish(w.client("eu-west"), 10)
 		w.holds(brokers[0], west.Stream(), used)
 		testkit.Await(t, startTimeout, func(context.Context) error {
-			hasHeard := func(l api.Link) bool {
+			hasHeartbeat := func(l api.Link) bool {
 				return l.Log == west.Log && l.Origin == west.Origin && !l.LastHeartbeat.IsZero()
 			}
-			if !slices.ContainsFunc(w.nodes[leader].Links(), hasHeard) {
+			if !slices.ContainsFunc(w.nodes[leader].Links(), hasHeartbeat) {
 				return errors.New("the leader's link has no heartbeat yet")
 			}
 			return nil

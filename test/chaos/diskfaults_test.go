@@ -9,7 +9,7 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// allowLoss tells the checker that a node's disk has lost the writes after since. That excuses no lost message if the log has a quorum.
+// allowLoss records for the checker that a node's disk has lost the writes after since. That excuses no lost message if the log has a quorum.
 func (l *faultLab) allowLoss(node string, since time.Time) {
 	if l.logOf(node).Mode != configs.ModeSync {
 		l.load.RecordDiskLoss(l.regions.site(l.t, node).region, since)

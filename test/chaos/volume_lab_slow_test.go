@@ -74,7 +74,7 @@ func anyNodeOfUSEast(l *faultLab) string {
 	return nodes[l.rng.IntN(len(nodes))]
 }
 
-// allowLoss tells the checker that the volumes of these nodes have lost their unsynced writes. That excuses no lost message
+// allowLoss records for the checker that the volumes of these nodes have lost their unsynced writes. That excuses no lost message
 // with flush sync, or in a cluster, which always syncs.
 func (v *volumeLab) allowLoss(l *faultLab, nodes ...string) {
 	if v.flush == configs.FlushSync || len(l.regions.Nodes("us-east")) > 2 {

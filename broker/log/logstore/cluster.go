@@ -73,14 +73,8 @@ func (s *Store) Behind() error {
 
 // Stuck returns why one of this broker's shards cannot be opened, or nil.
 func (s *Store) Stuck() error {
-	e := s.engine.Load()
-	if e == nil {
-		return nil
-	}
-	for _, status := range e.Shards() {
-		if status.Stuck {
-			return errors.New(status.Error)
-		}
+	if e := s.engine.Load(); e != nil {
+		return e.Stuck(func(engine.Status) bool { return true })
 	}
 	return nil
 }

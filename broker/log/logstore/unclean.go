@@ -2,7 +2,6 @@ package logstore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 
 	"geomq/broker/store/engine"
@@ -54,10 +53,8 @@ func (s *Store) Failing() error {
 	if e == nil {
 		return nil
 	}
-	for _, status := range e.Shards() {
-		if status.Stuck && status.IsSingleCopy() {
-			return errors.New(status.Error)
-		}
+	if err := e.Stuck(engine.Status.IsSingleCopy); err != nil {
+		return err
 	}
 	if ids := uncleanOrigins(e); len(ids) > 0 && s.cfg.TailLost != nil {
 		return fmt.Errorf("a write has failed, so %s may have lost its newest entries", ids[0])

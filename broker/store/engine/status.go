@@ -197,6 +197,16 @@ func (e *Engine) Behind() error {
 	return nil
 }
 
+// Stuck returns why the last attempt to open a matching shard has failed, or nil.
+func (e *Engine) Stuck(match func(Status) bool) error {
+	for _, status := range e.Shards() {
+		if status.Stuck && match(status) {
+			return errors.New(status.Error)
+		}
+	}
+	return nil
+}
+
 // CheckDirectory returns ErrUnavailable until this broker's copy of the directory has caught up once. AllParts is incomplete before.
 func (e *Engine) CheckDirectory() error {
 	if name := e.behind.Load(); name != nil && *name == controlShard {

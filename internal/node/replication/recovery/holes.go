@@ -253,7 +253,7 @@ func (rec *recovery) putBack(ctx context.Context, step machine.PutBack) (machine
 			return nil, err
 		}
 	}
-	if err := rec.skipTo(ctx, last, step.Range.First-1); err != nil {
+	if err := rec.held.SkipTo(ctx, last, step.Range.First-1); err != nil {
 		return nil, err
 	}
 	if err := rec.held.BeginRestore(ctx, step.Range.Last); err != nil {

@@ -110,7 +110,7 @@ func (rec *recovery) jump(ctx context.Context, last geo.Offset, step machine.Pul
 	if err := rec.setEpochs(ctx, step.Table); err != nil {
 		return err
 	}
-	return rec.skipTo(ctx, last, step.First-1)
+	return rec.held.SkipTo(ctx, last, step.First-1)
 }
 
 // pull runs a link from the holders into the log until it reaches step.Through, or returns the reason why it did not.
@@ -193,15 +193,11 @@ func (rec *recovery) skip(ctx context.Context, through geo.Offset) (machine.Even
 	if err != nil {
 		return nil, err
 	}
-	if err := rec.skipTo(ctx, last, through); err != nil {
+	if err := rec.held.SkipTo(ctx, last, through); err != nil {
 		return nil, err
 	}
 	own, err := rec.held.Extent(ctx)
 	return machine.Executed{Own: own}, err
-}
-
-func (rec *recovery) skipTo(ctx context.Context, last, through geo.Offset) error {
-	return rec.held.SkipTo(ctx, last, through)
 }
 
 // admit completes recovery and admits producers.
