@@ -189,6 +189,16 @@ func TestStartingBrokerHoldsPullRequests(t *testing.T) {
 	if _, err := js.CreateConsumer(deadline(t), orders.Stream(), jetstream.ConsumerConfig{Durable: "billing"}); err != nil {
 		t.Fatal(err)
 	}
+	// The cursors look for their logs periodically, so also when the store has started and the next server has not.
+	ctx, stop := context.WithCancel(t.Context())
+	var discovering sync.WaitGroup
+	defer discovering.Wait()
+	defer stop()
+	discovering.Go(func() {
+		for sys.Sleep(ctx, 100*time.Microsecond) {
+			b.consumers.Cursors().Discover()
+		}
+	})
 	for range 3 {
 		if err := b.Restart(deadline(t)); err != nil {
 			t.Fatal(err)

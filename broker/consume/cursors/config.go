@@ -44,7 +44,7 @@ type Host interface {
 	// Storage returns the Storage for the cursors of a part.
 	Storage(id geo.CommitLog) Storage
 
-	// Sender returns the current Sender, which may change while the broker runs.
+	// Sender returns the current Sender, which may change while the broker runs. It fails while no server is running.
 	Sender() (Sender, error)
 	// Subscribe calls handler for each message on a subject. The handler must not block, and must not keep its arguments.
 	Subscribe(subject string, handler func(subject, reply, header, body []byte)) (unsubscribe func(), err error)

@@ -91,7 +91,12 @@ func (s *Service) lead(id geo.CommitLog) *leader {
 		return nil
 	}
 	p, err := newLeader(s, id)
-	if err != nil { // the part does not exist, or its server is stopping
+	if err != nil { // the part does not exist, or its store is stopping
+		return nil
+	}
+	// A restart replaces the store before the server. A leader that began in between would subscribe at the stopped server.
+	if _, err := s.cfg.Host.Sender(); err != nil {
+		p.stop(err)
 		return nil
 	}
 	s.starting.Lock()
@@ -100,11 +105,11 @@ func (s *Service) lead(id geo.CommitLog) *leader {
 		p.stop(errDeposed)
 		return running
 	}
-	previous, _ := s.parts.Swap(id, p)
-	if previous != nil {
+	if previous, found := s.parts.Load(id); found {
 		previous.(*leader).intake.close()
 	}
 	p.intake.open()
+	s.parts.Store(id, p) // only now, so that a concurrent Discover returns after the part has subscribed
 	s.running.Go(func() {
 		p.run()
 		s.parts.CompareAndDelete(id, p)

@@ -236,8 +236,10 @@ func (e *Server) restart(ctx context.Context) error {
 		return fmt.Errorf("%w: discard a Raft log: %w", ErrStart, err)
 	}
 	// Another socket may briefly have received the port as an ephemeral one.
-	err := retryOn(ctx, ErrPortBusy, func() error { return e.launch(ctx) })
-	if err != nil {
+	if err := retryOn(ctx, ErrPortBusy, e.checkPorts); err != nil {
+		return err
+	}
+	if err := e.launch(ctx); err != nil {
 		return err
 	}
 	for _, conn := range []*nats.Conn{e.api.Conn, e.api.System} {
