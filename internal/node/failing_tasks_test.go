@@ -17,7 +17,8 @@ import (
 	"geomq/internal/tool/lab"
 )
 
-// The slave cannot create its copy of a log, because a file is in the place of the stream's directory.
+// The slave cannot create its copy of a log, because a replica is in its place. Applying the log's retention fails for the same
+// reason, and may be reported first.
 func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	t.Parallel()
 	w := newPairDeployment(t)
@@ -28,7 +29,7 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 		if err := w.nodes[slave].Broker().RemoveOrigin(t.Context(), orders); err != nil {
 			return err
 		}
-		_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), logdef.ReplicaConfig{ID: orders}) // a replica is in its place
+		_, err := w.nodes[slave].Broker().OpenReplica(t.Context(), logdef.ReplicaConfig{ID: orders})
 		return err
 	})
 	if err != nil {
@@ -36,7 +37,7 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 	}
 	other := must.Get(apiclient.NewClient(w.nodes["eu-west-1"].Admin()))(t)
 	defer other.Close()
-	awaitProblems := func(want int) (tasks []api.Problem) {
+	awaitProblems := func(isWanted func([]api.Problem) bool) (tasks []api.Problem) {
 		testkit.Await(t, sys.ReportAfter+startTimeout, func(ctx context.Context) error {
 			status, err := other.Status(ctx, api.ScopeAll)
 			if err != nil {
@@ -44,20 +45,22 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 			}
 			tasks = slices.DeleteFunc(slices.Clone(status.Verdict.Troubles), func(p api.Problem) bool { return p.Kind != "task" })
 			metrics, err := lab.Get(ctx, http.DefaultClient, w.nodes[slave].Admin()+"/metrics")
-			counted := strings.Contains(string(metrics), fmt.Sprintf(`geomq_troubles{kind="task"} %d`, want))
-			if len(tasks) != want || !counted {
-				return fmt.Errorf("want %d failing tasks; problems: %+v; metric matches: %v (%v)", want, status.Verdict.Troubles, counted, err)
+			counted := strings.Contains(string(metrics), fmt.Sprintf(`geomq_troubles{kind="task"} %d`, len(tasks)))
+			if !isWanted(tasks) || !counted {
+				return fmt.Errorf("problems: %+v; metric matches: %v (%v)", status.Verdict.Troubles, counted, err)
 			}
 			return nil
 		})
 		return tasks
 	}
-	p := awaitProblems(1)[0]
-	if !p.Grave || p.Region != "us-east" || p.Node != string(slave) || p.Log != orders.Stream() || !strings.Contains(p.Text, "its master") {
+	isCopying := func(p api.Problem) bool { return strings.Contains(p.Text, "its master") }
+	tasks := awaitProblems(func(tasks []api.Problem) bool { return slices.ContainsFunc(tasks, isCopying) })
+	p := tasks[slices.IndexFunc(tasks, isCopying)]
+	if !p.Grave || p.Region != "us-east" || p.Node != string(slave) || p.Log != orders.Stream() {
 		t.Errorf("the problem is %+v", p)
 	}
 	t.Log(p.Text)
 	must.NoError(t, w.nodes[slave].Broker().Remove(t.Context(), orders))
 	w.inSync(master, slave)
-	awaitProblems(0)
+	awaitProblems(func(tasks []api.Problem) bool { return len(tasks) == 0 })
 }
