@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"math"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -319,6 +320,51 @@ func TestMissingOrShortFileIsDamage(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// The deleted offsets divide a missing segment into as many damaged ranges, and each of them ends a read.
+func TestCostOfDamageIsLinearInItsDeletions(t *testing.T) {
+	const entries = 20_000
+	o := newSmall(t, Config{})
+	o.options.SegmentBytes = 1 << 30
+	all := o.newEntries(entries)
+	o.append(all)
+	var deleted geo.Ranges
+	var kept []entry.Entry
+	for offset := geo.Offset(2); offset <= entries; offset += 2 {
+		kept = append(kept, all[offset-2])
+		deleted = append(deleted, geo.Range{First: offset, Last: offset})
+	}
+	o.delete(deleted)
+	must(t, o.checkpoint())
+	must(t, vfs.RemoveAll(o.disk, testDir))
+	must(t, o.open())
+
+	allocations := testing.AllocsPerRun(1, func() {
+		for offset := geo.Offset(1); offset <= entries; offset++ {
+			err := o.reader.Read(geo.Range{First: offset, Last: entries}, part.Canonical, nil)
+			want := part.HoleError{Offsets: geo.Range{First: offset, Last: offset}, Corrupt: offset%2 == 1}
+			if hole, isHole := errors.AsType[*part.HoleError](err); !isHole || *hole != want {
+				t.Fatalf("reading offset %d returns %v, want %v", offset, err, &want)
+			}
+		}
+	})
+	if allocations > 3*entries {
+		t.Errorf("%d reads have made %.0f allocations", entries, allocations)
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	for batch := range slices.Chunk(kept, len(kept)/4) { // the first one turns each of the other ranges into a chunk
+		must(t, o.Restore(batch))
+	}
+	runtime.ReadMemStats(&after)
+	if bytes := after.TotalAlloc - before.TotalAlloc; bytes > 10_000*entries {
+		t.Errorf("restoring %d entries has allocated %d bytes", len(kept), bytes)
+	}
+	if got := o.reader.Extent().Entries; len(o.Damaged()) > 0 || got != entries/2 {
+		t.Errorf("the log has %d entries, and damage at %s", got, o.Damaged().Brief())
 	}
 }
 

@@ -69,8 +69,13 @@ func (s *offsetSet) remove(offsets ...geo.Range) {
 	*s = slices.Replace(*s, from, to, newOffsetSet(changed)...)
 }
 
+// searchRanges returns the index of the first range that ends at or after an offset.
+func searchRanges(ranges geo.Ranges, offset geo.Offset) int {
+	return sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= offset })
+}
+
 func overlaps(ranges geo.Ranges, r geo.Range) bool {
-	i := sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= r.First })
+	i := searchRanges(ranges, r.First)
 	return i < len(ranges) && ranges[i].Intersect(r).Len() > 0
 }
 

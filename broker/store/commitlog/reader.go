@@ -125,13 +125,17 @@ func (r *reader) read(rest geo.Range, detail chunk.Detail, uncached bool, yield 
 
 // classify limits offsets without readable entries to the damage or the hole with which they begin.
 func classify(v *view, hole part.HoleError) part.HoleError {
-	lost := v.lost().Intersect(hole.Offsets)
-	switch {
-	case len(lost) == 0:
-	case lost[0].First == hole.Offsets.First:
-		hole = part.HoleError{Offsets: lost[0], Corrupt: true}
-	default:
-		hole.Offsets.Last = lost[0].First - 1
+	if v.damage == nil {
+		return hole
+	}
+	next := v.hidden[searchRanges(v.hidden, hole.Offsets.First):]
+	if len(next) > 0 && next[0].Contains(hole.Offsets.First) {
+		hole.Offsets.Last = next[0].Last
+		return hole
+	}
+	hole.Corrupt = true
+	if len(next) > 0 {
+		hole.Offsets.Last = next[0].First - 1
 	}
 	return hole
 }
@@ -154,16 +158,17 @@ func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, uncached bool) (*vi
 	if !v.closed && !uncached {
 		r.log.followed.Store(true)
 	}
-	if v.damage == nil { // damage is tried again by each read
-		r.current = v
-		r.detail = detail
-	}
+	r.current = v
+	r.detail = detail
 	return v, nil
 }
 
 // advance releases the chunk that ends at an offset, and at the end of the log the index too, so that an idle reader retains neither.
 func (r *reader) advance(v *view, offset geo.Offset) {
 	if offset < v.Last {
+		if v.damage != nil { // a read that is repeated tries the disk again, and one that moves on keeps the view
+			v.First = offset + 1
+		}
 		return
 	}
 	r.current = nil

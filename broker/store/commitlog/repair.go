@@ -50,8 +50,9 @@ func (l *Log) apply(p patch, replaceable func(*view) geo.Ranges) error {
 	}
 	var needed geo.Ranges
 	w := walk{log: l, detail: chunk.Subjects, uncached: true}
-	for rest := p.offsets; len(rest) > 0; {
-		v, _, err := w.step(geo.Range{First: rest[0].First, Last: rest[len(rest)-1].Last})
+	var next geo.Offset
+	for rest := p.offsets; len(rest) > 0; rest = rest[searchRanges(rest, next):] {
+		v, _, err := w.step(geo.Range{First: max(rest[0].First, next), Last: rest[len(rest)-1].Last})
 		if err != nil {
 			return err
 		}
@@ -59,7 +60,7 @@ func (l *Log) apply(p patch, replaceable func(*view) geo.Ranges) error {
 			break
 		}
 		needed = append(needed, geo.Common(rest, replaceable(v))...)
-		rest = minus(rest, geo.Ranges{{First: 0, Last: v.Last}})
+		next = v.Last + 1
 	}
 	p.offsets = geo.Union(needed)
 	if len(needed) == 0 {

@@ -139,7 +139,7 @@ func (v *view) copyTo(b *chunk.Builder, last geo.Offset) {
 		v.chunk.Entry(i, &e)
 		b.Add(&e)
 	}
-	for _, lost := range v.lost().Intersect(r) {
+	for _, lost := range v.lostIn(r) {
 		b.Skip(lost.First - 1)
 		b.Lose(lost.Last)
 	}

@@ -143,11 +143,14 @@ func (v *view) present() geo.Ranges {
 }
 
 // lost returns a chunk's damaged offsets.
-func (v *view) lost() geo.Ranges {
+func (v *view) lost() geo.Ranges { return v.lostIn(v.Range) }
+
+// lostIn returns a chunk's damaged offsets in r. Its cost does not depend on the other offsets.
+func (v *view) lostIn(r geo.Range) geo.Ranges {
 	if v.damage == nil {
 		return nil
 	}
-	return v.hidden.Without(v.Range)
+	return v.hidden.Without(r.Intersect(v.Range))
 }
 
 // corruption returns the error for the first damaged offsets of a chunk that has some.
