@@ -19,7 +19,6 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/broker/server/datadir"
 	"geomq/broker/store/storetest"
 	"geomq/configs"
 	"geomq/geo"
@@ -316,6 +315,7 @@ func (l *largeLog) openWithDeletions() string {
 func BenchmarkCompression(b *testing.B) {
 	b.Setenv("GOGC", "")
 	events := testkit.Events(b, distinctEvents)
+	id := must.Get(geo.ParseCommitLog(stream(largeOrigin)))(b)
 	measure := func(compressed bool) (rate, disk float64) {
 		l := &largeLog{B: b, size: 400_000, events: events, timeout: time.Minute}
 		l.regions = StartRegions(b, Options{Regions: []string{largeOrigin, largeReplica}, Configure: func(c *configs.Config) { c.Logs[0].Uncompressed = !compressed }})
@@ -325,8 +325,10 @@ func BenchmarkCompression(b *testing.B) {
 		must.NoError(l, l.await(largeReplica, stream(largeOrigin), func(n uint64) bool { return n == uint64(l.size) }))
 		for _, region := range []string{largeOrigin, largeReplica} {
 			shutDown(b, l.regions, region)
-			files, err := filepath.Glob(filepath.Join(datadir.Stream(l.site(region).data, stream(largeOrigin)), "msgs", "*"))
-			must.NoError(l, err)
+			files, err := filepath.Glob(filepath.Join(storetest.Parts(l.site(region).data)[id], "*.*"))
+			if err != nil || len(files) == 0 {
+				b.Fatalf("%s has no files of %s: %v", region, id, err)
+			}
 			for _, file := range files {
 				info, err := os.Stat(file)
 				must.NoError(l, err)
