@@ -135,7 +135,8 @@ func BenchmarkRead(b *testing.B) {
 			b.Run(name, func(b *testing.B) {
 				query(b)
 				for b.Loop() {
-					l.options.Cache.dropChunks()
+					l.options.Cache.Expire() // the second call evicts all chunks
+					l.options.Cache.Expire()
 					query(b)
 				}
 			})
@@ -186,14 +187,6 @@ func firstOf(t testing.TB, store part.Store, topic geo.Topic) (found geo.Offset)
 		rest.First = run.Last + 1
 	}
 	return found
-}
-
-func (c *Cache) dropChunks() {
-	for key, element := range c.items {
-		if key.position >= 0 {
-			c.evict(element)
-		}
-	}
 }
 
 // BenchmarkCompaction updates random keys in batches of 100, with all the background work but for a checkpoint every 100,000 updates.

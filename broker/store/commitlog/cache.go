@@ -30,6 +30,8 @@ type cacheItem struct {
 	key   cacheKey
 	value any
 	bytes int64
+	// idle is set if the item has not been used since the last Expire.
+	idle bool
 }
 
 // itemOverhead is the memory that the Cache itself needs for an item.
@@ -52,7 +54,9 @@ func (c *Cache) get(key cacheKey) any {
 		return nil
 	}
 	c.order.MoveToFront(element)
-	return element.Value.(*cacheItem).value
+	item := element.Value.(*cacheItem)
+	item.idle = false
+	return item.value
 }
 
 // put adds or replaces an item, unless it is larger than the Cache.
@@ -74,6 +78,19 @@ func (c *Cache) put(key cacheKey, value any, bytes int) {
 	}
 	c.free -= item.bytes
 	c.items[key] = c.order.PushFront(item)
+}
+
+// Expire evicts the chunks that have not been used since its previous call. Indexes and summaries are much smaller, and stay.
+func (c *Cache) Expire() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	for key, element := range c.items {
+		item := element.Value.(*cacheItem)
+		if item.idle && key.position >= 0 {
+			c.evict(element)
+		}
+		item.idle = true
+	}
 }
 
 func (c *Cache) evict(element *list.Element) {

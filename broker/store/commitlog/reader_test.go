@@ -102,6 +102,30 @@ func TestUncachedBatchReadsTheDiskAndFillsNoCache(t *testing.T) {
 	must(t, o.check()) // the cached chunk does not conceal the damage
 }
 
+func TestOnlyUnusedChunksExpire(t *testing.T) {
+	o, files := newObserved(t, Config{})
+	o.append(o.newEntries(200))
+	must(t, o.checkpoint())
+	readsDisk := func(offset geo.Offset) bool {
+		before := files.reads.Load()
+		must(t, o.NewReader().ReadBatch(offset, 1, &part.Batch{}))
+		return files.reads.Load() > before
+	}
+	const used, unused = 1, 100
+	if !readsDisk(used) || !readsDisk(unused) {
+		t.Fatal("the first reads did not need the disk")
+	}
+	for range 2 {
+		o.options.Cache.Expire()
+		if readsDisk(used) {
+			t.Fatal("a chunk that is in use has expired")
+		}
+	}
+	if !readsDisk(unused) {
+		t.Error("an unused chunk is still cached")
+	}
+}
+
 func TestHoleOfBillionsOfOffsetsIsReportedAtOnce(t *testing.T) {
 	o := newSmall(t, Config{})
 	o.append(o.newEntries(100))

@@ -83,6 +83,7 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 	}
 	e.tasks.start(e.transport.listen)
 	e.tasks.start(e.ballast.run)
+	e.tasks.start(e.expireCache)
 	if len(cfg.Region) > 0 {
 		e.behind.Store(new(controlShard))
 		e.tasks.start(e.catchUp)
@@ -91,6 +92,16 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 		e.tasks.start(e.watchDisk)
 	}
 	return e, nil
+}
+
+// cacheExpiry is the time after which an unused chunk leaves the cache. It may stay for twice as long.
+const cacheExpiry = 5 * time.Second
+
+// expireCache lets an idle broker return its memory.
+func (e *Engine) expireCache(ctx context.Context) {
+	for sys.Tick(ctx, cacheExpiry) {
+		e.logs.Cache.Expire()
+	}
 }
 
 // Close hands over the shards that this broker leads, and has each shard write a checkpoint. It is idempotent.

@@ -21,8 +21,8 @@ const (
 	minGrowth, defaultGrowth, maxGrowth = 50, 100, 400
 	// maxHeadroom bounds the growth in bytes when it exceeds defaultGrowth.
 	maxHeadroom = 64 << 20
-	// idleAfter is the time without frequent collections after which the node counts as idle. It is longer than the store's
-	// block cache expiry.
+	// idleAfter is the time without frequent collections after which the node counts as idle. It is longer than unused
+	// chunks and blocks stay in their caches.
 	idleAfter = 20 * time.Second
 )
 
@@ -54,7 +54,7 @@ func StartPacer() {
 }
 
 // LimitHeap makes the collector keep the process within the option, which may be 0, and the limits of its cgroups. That also
-// bounds the store's block caches, which each collection drops.
+// bounds JetStream's block caches, which each collection drops.
 //
 // GOMEMLIMIT covers only the runtime's memory. It can therefore lower the collector's limit, but not use up the reserve.
 func LimitHeap(option int64) {
