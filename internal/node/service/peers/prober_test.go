@@ -20,7 +20,11 @@ func site(t *testing.T, name string, key []byte, id *certs.Identity) *Prober {
 	if id != nil {
 		p.TLS = id.Client()
 	}
-	s, err := p.Listen(Addresses{NATS: "127.0.0.1:0", Gossip: "127.0.0.1:0", Admin: "127.0.0.1:0"}, id)
+	at := Addresses{NATS: "127.0.0.1:0", Admin: "127.0.0.1:0"}
+	if err := sys.ReserveAddresses(&at.Gossip); err != nil { // the TCP port that the kernel picks may be in use for UDP
+		t.Fatal(err)
+	}
+	s, err := p.Listen(at, id)
 	if err != nil {
 		t.Fatal(err)
 	}
