@@ -14,8 +14,13 @@ import (
 	"geomq/internal/sys"
 )
 
-// fetchCredit is the maximum number of uncompressed bytes in flight for a fetch.
-const fetchCredit = 1 << 20
+const (
+	// fetchCredit is the maximum number of uncompressed bytes in flight for a fetch.
+	fetchCredit = 1 << 20
+	// creditDelay lets several frames share a Credit. Among scattered holes each entry is a frame, and a Credit for each would
+	// overflow the source's queue.
+	creditDelay = time.Millisecond
+)
 
 // FetchConfig configures Fetch.
 type FetchConfig struct {
@@ -123,7 +128,12 @@ func (f *fetch) run(ctx context.Context, initial ReplicaState) error {
 	ticker := time.NewTicker(f.cfg.Heartbeat)
 	defer ticker.Stop()
 	f.step(ctx, Tick{time.Since(f.start)}) // silence must not be counted from before the dial
+	reported := f.position
+	var report <-chan time.Time
 	for f.err == nil && !f.done {
+		if report == nil && f.position != reported {
+			report = time.After(creditDelay)
+		}
 		// Credit is granted as messages are processed, so they wait for the rate limiter.
 		messages := in
 		var retry <-chan time.Time
@@ -135,6 +145,10 @@ func (f *fetch) run(ctx context.Context, initial ReplicaState) error {
 		case <-ctx.Done():
 			f.err = ctx.Err()
 		case <-retry:
+		case <-report:
+			report = nil
+			reported = f.position
+			f.step(ctx, reported)
 		case r := <-messages:
 			f.limiter.charge(&f.account, uint64(len(r.data)))
 			f.step(ctx, r.event())
@@ -164,15 +178,11 @@ func (f *fetch) bye(ctx context.Context) {
 
 // step passes an event to the state machine and executes its actions.
 func (f *fetch) step(ctx context.Context, ev Event) {
-	before := f.position
 	for _, action := range f.machine.Step(ev) {
 		f.do(ctx, action)
 		if f.done || f.err != nil {
 			return
 		}
-	}
-	if f.position != before {
-		f.step(ctx, f.position)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -83,6 +84,29 @@ func TestFetchSkipsHoles(t *testing.T) {
 		got, err := fetched(t, origin, cfg)
 		if err != nil || len(got) != 1023 {
 			t.Errorf("%d entries, %v", len(got), err)
+		}
+	})
+}
+
+// The source has a short queue for these messages, and ends the session if it overflows.
+func TestFetchAmongScatteredHolesSendsFewCredits(t *testing.T) {
+	fetching(t, 5000, func(t *testing.T, net *memNet, origin *memLog, cfg FetchConfig) {
+		var deleted []geo.Offset
+		for offset := geo.Offset(2); offset < 4000; offset += 2 {
+			deleted = append(deleted, offset)
+		}
+		origin.deleteEntries(t, deleted...)
+		cfg.Held.(*memLog).deletions = origin.deletions
+		cfg.Range = geo.Range{First: 1, Last: 3999}
+		var toSource atomic.Int64
+		net.sent = func(toSink bool, _ []byte) {
+			if !toSink {
+				toSource.Add(1)
+			}
+		}
+		got, err := fetched(t, origin, cfg)
+		if err != nil || len(got) != 2000 || toSource.Load() > 100 {
+			t.Errorf("fetched %d entries with %d messages to the source: %v", len(got), toSource.Load(), err)
 		}
 	})
 }
