@@ -49,13 +49,27 @@ type source struct {
 // run restores as much as the holders have.
 func (f *entryFetch) run(ctx context.Context, holders []geo.Region) {
 	for _, s := range f.holders(ctx, holders) {
+		if err := f.exhaust(ctx, s); err != nil {
+			f.note(fmt.Errorf("%s: %w", s.name, err))
+		}
+	}
+}
+
+// exhaust restores all that one source has. The source ends a session that is silent during a long write, so a session that has
+// restored something is followed by another.
+func (f *entryFetch) exhaust(ctx context.Context, s source) error {
+	for {
 		left := geo.Minus(f.damaged, f.restored)
 		want := s.has(left)
-		if err := f.restore(ctx, s, want); err != nil {
-			f.note(fmt.Errorf("%s: %w", s.name, err))
-			continue
+		before := f.restored.Len()
+		err := f.restore(ctx, s, want)
+		if err == nil {
+			f.complete = geo.Union(f.complete, want, left.Intersect(s.trimmed))
+			return nil
 		}
-		f.complete = geo.Union(f.complete, want, left.Intersect(s.trimmed))
+		if f.restored.Len() == before {
+			return err
+		}
 	}
 }
 
