@@ -12,9 +12,6 @@ import (
 	"geomq/internal/node/messaging/rocketmq/remoting"
 )
 
-// statusTimeout is how long a reader waits for the broker to end a pull request that has expired.
-const statusTimeout = 500 * time.Millisecond
-
 // reader reads a stream for a client that keeps its own position, such as a broadcast consumer.
 type reader struct {
 	stream, filter string

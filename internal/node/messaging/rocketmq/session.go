@@ -11,9 +11,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/client"
+	"geomq/geo/group"
 	"geomq/geo/users"
 	"geomq/internal/sys/membudget"
 )
+
+// statusTimeout is how long the broker may take to end a pull request that has expired or was cancelled.
+const statusTimeout = 500 * time.Millisecond
 
 // ConnectionName is the name of the listener's connections to the broker.
 const ConnectionName = "geomq RocketMQ listener"
@@ -109,22 +113,28 @@ func (s *session) pull(ctx context.Context, stream, consumer string, request pul
 	}
 	request.MaxBytes += int(s.nc.MaxPayload()) + 8<<10 // any message fits, with its subjects
 	body, _ := json.Marshal(request)                   // numbers only
-	if err := s.nc.PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+"."+consumer, inbox.Subject, body); err != nil {
+	subject := "$JS.API.CONSUMER.MSG.NEXT." + stream + "." + consumer
+	if err := s.nc.PublishRequest(subject, inbox.Subject, body); err != nil {
 		return err
 	}
-	// If ctx has already ended, the inbox is closed at once. The steps above need it to be open.
-	stop := context.AfterFunc(ctx, func() { _ = inbox.Drain() })
+	// A message that is on its way to a closed inbox is redelivered only after the ack wait. The inbox therefore stays open
+	// until the broker has answered the cancellation, with a status that follows its last message.
+	stop := context.AfterFunc(ctx, func() {
+		_ = s.nc.PublishRequest(subject, inbox.Subject, []byte(group.CancelPulls)) // otherwise the timer ends the pull
+		time.AfterFunc(statusTimeout, func() { _ = inbox.Drain() })
+	})
 	defer stop()
 
 	deadline := time.Now().Add(request.Expires + time.Second)
 	for left := request.Batch; left > 0; {
 		m, err := inbox.NextMsg(time.Until(deadline))
-		if ctx.Err() != nil && err != nil {
+		ended := err != nil || m.Reply == ""
+		switch {
+		case ended && ctx.Err() != nil:
 			return nil
-		} else if err != nil {
+		case err != nil:
 			return err
-		}
-		if m.Reply == "" {
+		case ended:
 			return statusError(m.Header)
 		}
 		deliveries, err := deliveriesOf(m)
