@@ -29,12 +29,12 @@ func (s Ranges) Covers(r Range) bool {
 	if r.Len() == 0 {
 		return true
 	}
-	at := s.search(r.First)
+	at := s.Search(r.First)
 	return at < len(s) && s[at].First <= r.First && r.Last <= s[at].Last
 }
 
-// search returns the index of the first range that ends at or after o.
-func (s Ranges) search(o Offset) int {
+// Search returns the index of the first range that ends at or after o.
+func (s Ranges) Search(o Offset) int {
 	at, _ := slices.BinarySearchFunc(s, o, func(have Range, o Offset) int {
 		if have.Last < o {
 			return -1
@@ -47,7 +47,7 @@ func (s Ranges) search(o Offset) int {
 // Intersect returns the offsets of s that are in r.
 func (s Ranges) Intersect(r Range) Ranges {
 	var shared Ranges
-	for _, have := range s[s.search(r.First):] {
+	for _, have := range s[s.Search(r.First):] {
 		if have.First > r.Last {
 			break
 		}

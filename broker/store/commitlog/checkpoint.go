@@ -101,7 +101,7 @@ func (l *Log) snapshot() State {
 		trimmed:  min(l.first-1, l.written),
 		last:     l.written,
 		hidden:   slices.Clone(l.hidden),
-		damaged:  minus(l.damaged, geo.Ranges{unwritten}),
+		damaged:  geo.Minus(l.damaged, geo.Ranges{unwritten}),
 		segments: make([]segmentState, len(l.segments)),
 	}
 	s.hidden.remove(unwritten)

@@ -56,7 +56,7 @@ func (l *Log) clearDamage(s *segment, r geo.Range) {
 	if s.retired || !overlaps(l.damaged, r) {
 		return
 	}
-	l.damaged = minus(l.damaged, geo.Ranges{r})
+	l.damaged = geo.Minus(l.damaged, geo.Ranges{r})
 	s.unreadable = s.unreadable && overlaps(l.damaged, s.Covers)
 	l.invalidate(r)
 }
@@ -91,7 +91,7 @@ func (l *Log) Holes(r geo.Range) (holes, damaged geo.Ranges, err error) {
 	w.skip = func(v *view) bool { return v.counted && uint64(v.live.Entries) == v.Len() }
 	err = w.run(r, func(v *view) bool {
 		damaged = append(damaged, v.lost()...)
-		holes = append(holes, minus(minus(geo.Ranges{v.Range}, v.present()), v.lost())...)
+		holes = append(holes, geo.Minus(geo.Minus(geo.Ranges{v.Range}, v.present()), v.lost())...)
 		return true
 	})
 	return geo.Union(holes), geo.Union(damaged), l.wrap("read", err)

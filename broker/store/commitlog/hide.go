@@ -30,7 +30,7 @@ func (l *Log) Trim(first geo.Offset) (bytes int64) {
 	return l.hide(trimmed, func(geo.Ranges) {
 		l.first = trimmed.Last + 1
 		l.hidden.remove(trimmed)
-		l.damaged = minus(l.damaged, geo.Ranges{trimmed})
+		l.damaged = geo.Minus(l.damaged, geo.Ranges{trimmed})
 	})
 }
 

@@ -65,35 +65,11 @@ func (s *offsetSet) remove(offsets ...geo.Range) {
 		return
 	}
 	from, to := s.leavesIn(geo.Range{First: offsets[0].First, Last: offsets[len(offsets)-1].Last})
-	changed := minus((*s)[from:to].ranges(), offsets)
+	changed := geo.Minus((*s)[from:to].ranges(), offsets)
 	*s = slices.Replace(*s, from, to, newOffsetSet(changed)...)
 }
 
-// searchRanges returns the index of the first range that ends at or after an offset.
-func searchRanges(ranges geo.Ranges, offset geo.Offset) int {
-	return sort.Search(len(ranges), func(i int) bool { return ranges[i].Last >= offset })
-}
-
 func overlaps(ranges geo.Ranges, r geo.Range) bool {
-	i := searchRanges(ranges, r.First)
+	i := ranges.Search(r.First)
 	return i < len(ranges) && ranges[i].Intersect(r).Len() > 0
-}
-
-// minus is like geo.Minus, but takes linear time. The ranges of some may touch.
-func minus(all, some geo.Ranges) (left geo.Ranges) {
-	for _, r := range all {
-		for r.Len() > 0 && len(some) > 0 && some[0].First <= r.Last {
-			if some[0].First > r.First {
-				left = append(left, geo.Range{First: r.First, Last: some[0].First - 1})
-			}
-			r.First = max(r.First, some[0].Last+1)
-			if some[0].Last <= r.Last {
-				some = some[1:]
-			}
-		}
-		if r.Len() > 0 {
-			left = append(left, r)
-		}
-	}
-	return left
 }

@@ -128,7 +128,7 @@ func classify(v *view, hole part.HoleError) part.HoleError {
 	if v.damage == nil {
 		return hole
 	}
-	next := v.hidden[searchRanges(v.hidden, hole.Offsets.First):]
+	next := v.hidden[v.hidden.Search(hole.Offsets.First):]
 	if len(next) > 0 && next[0].Contains(hole.Offsets.First) {
 		hole.Offsets.Last = next[0].Last
 		return hole

@@ -51,7 +51,7 @@ func (l *Log) apply(p patch, replaceable func(*view) geo.Ranges) error {
 	var needed geo.Ranges
 	w := walk{log: l, detail: chunk.Subjects, uncached: true}
 	var next geo.Offset
-	for rest := p.offsets; len(rest) > 0; rest = rest[searchRanges(rest, next):] {
+	for rest := p.offsets; len(rest) > 0; rest = rest[rest.Search(next):] {
 		v, _, err := w.step(geo.Range{First: max(rest[0].First, next), Last: rest[len(rest)-1].Last})
 		if err != nil {
 			return err

@@ -117,7 +117,7 @@ func (w *rewriter) copyChunk(v *view) error {
 	w.dropped = append(w.dropped, v.hidden...)
 	replaced := w.patch.offsets.Intersect(v.Range)
 	if !w.patch.unhide {
-		replaced = minus(replaced, v.hidden)
+		replaced = geo.Minus(replaced, v.hidden)
 	}
 	for _, r := range replaced {
 		v.copyTo(b, r.First-1)
@@ -199,7 +199,7 @@ func (w *rewriter) install(old []*segment) []*segment {
 	l.segments = slices.Replace(l.segments, at, at+len(old), w.segments...)
 	l.hidden.remove(w.dropped...)
 	markers := w.markers.Intersect(geo.Range{First: l.first, Last: covers.Last})
-	l.damaged = geo.Union(minus(l.damaged, geo.Ranges{covers}), markers)
+	l.damaged = geo.Union(geo.Minus(l.damaged, geo.Ranges{covers}), markers)
 
 	// The same entries are visible as before, also after deletions during the copy. The exceptions are a patch, and damage that a
 	// reader has found or cleared in a chunk after it was copied.

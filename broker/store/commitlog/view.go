@@ -137,9 +137,9 @@ func (v *view) present() geo.Ranges {
 		return nil
 	}
 	if v.ref != nil {
-		return minus(v.ref.Holes.Without(v.Range), v.hidden)
+		return geo.Minus(v.ref.Holes.Without(v.Range), v.hidden)
 	}
-	return minus(v.chunk.Holes().Without(v.Range), v.hidden)
+	return geo.Minus(v.chunk.Holes().Without(v.Range), v.hidden)
 }
 
 // lost returns a chunk's damaged offsets.
