@@ -60,6 +60,11 @@ func TestSlaveThatCopiesNothingIsReportedByOtherNodes(t *testing.T) {
 		t.Errorf("the problem is %+v", p)
 	}
 	t.Log(p.Text)
+	for _, other := range tasks {
+		if !isCopying(other) && !strings.Contains(other.Text, "apply the retention") { // that task also uses the broken copy
+			t.Errorf("another task fails: %+v", other)
+		}
+	}
 	must.NoError(t, w.nodes[slave].Broker().Remove(t.Context(), orders))
 	w.inSync(master, slave)
 	awaitProblems(func(tasks []api.Problem) bool { return len(tasks) == 0 })
