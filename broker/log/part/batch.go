@@ -6,7 +6,7 @@ import "geomq/geo/entry"
 type Batch struct {
 	// Uncached is set by a caller that checks the disk, or scans slowly. The Store then neither uses nor fills its cache, if it can.
 	Uncached bool
-	// Entries are in the canonical form. They are valid until the Batch is filled again.
+	// Entries are in the canonical form. They are valid until the Batch, or an uncached one of the same Store, is filled again.
 	Entries []entry.Entry
 	// Holes are the holes before and between the entries, and one that ends the log, in ascending order.
 	Holes []HoleError

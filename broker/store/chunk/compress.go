@@ -3,6 +3,7 @@ package chunk
 import (
 	"encoding/binary"
 	"runtime"
+	"slices"
 	"sync"
 
 	"github.com/klauspost/compress/zstd"
@@ -73,17 +74,18 @@ func readSection(r *varint.Reader) section {
 	return section{size: int(size), stored: r.Next(int(min(stored, size)))}
 }
 
-// decompress returns the section's bytes in a new buffer, which is not nil.
-func (s section) decompress() ([]byte, error) {
+// decompress returns the section's bytes, in the memory of spare if that is large enough. The result is not nil.
+func (s section) decompress(spare []byte) ([]byte, error) {
+	buffer := func() []byte { return slices.Grow(spare[:0], s.size+decoderSlack) }
 	if len(s.stored) == s.size {
-		return append(make([]byte, 0, s.size), s.stored...), nil
+		return append(buffer(), s.stored...), nil
 	}
 	// The encoder states the size of a frame from 256 bytes on, so a false size is rejected before it is allocated.
 	var header zstd.Header
 	if header.Decode(s.stored) != nil || (s.size >= 256 && header.FrameContentSize != uint64(s.size)) {
 		return nil, ErrCorrupt
 	}
-	raw, err := decoder().DecodeAll(s.stored, make([]byte, 0, s.size+decoderSlack))
+	raw, err := decoder().DecodeAll(s.stored, buffer())
 	if err != nil || len(raw) != s.size {
 		return nil, ErrCorrupt
 	}

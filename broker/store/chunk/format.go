@@ -3,6 +3,7 @@ package chunk
 import (
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"geomq/geo"
 	"geomq/geo/varint"
@@ -142,6 +143,17 @@ func DecodeMeta(encoded []byte) (Meta, error) {
 
 // Decode decodes a chunk that has been verified. The result shares no memory with encoded.
 func Decode(encoded []byte, detail Detail) (*Chunk, error) {
+	return new(Decoder).Decode(encoded, detail)
+}
+
+// Decoder decodes one chunk after the other into the same memory. The zero value is ready for use.
+type Decoder struct {
+	rows             []row
+	columns, payload []byte
+}
+
+// Decode is like the function Decode, but its result is valid only until the next call.
+func (d *Decoder) Decode(encoded []byte, detail Detail) (*Chunk, error) {
 	r := contentOf(encoded)
 	meta := ReadMeta(r)
 	columns := readSection(r)
@@ -149,18 +161,20 @@ func Decode(encoded []byte, detail Detail) (*Chunk, error) {
 	if r.Failed() || int64(columns.size+payload.size) > meta.Bytes { // the columns of an entry are smaller than its overhead
 		return nil, ErrCorrupt
 	}
-	raw, err := columns.decompress()
-	if err != nil {
+	var err error
+	if d.columns, err = columns.decompress(d.columns); err != nil {
 		return nil, err
 	}
-	c := &Chunk{Stats: meta.Stats, Marker: meta.Marker, rows: rowsOf(&meta)}
-	if !c.readColumns(varint.NewReader(raw), int64(payload.size)) || !c.readKept(r) || !c.matchesStats() {
+	d.rows = rowsOf(&meta, d.rows)
+	c := &Chunk{Stats: meta.Stats, Marker: meta.Marker, rows: d.rows}
+	if !c.readColumns(varint.NewReader(d.columns), int64(payload.size)) || !c.readKept(r) || !c.matchesStats() {
 		return nil, ErrCorrupt
 	}
 	if detail == Entries {
-		if c.payload, err = payload.decompress(); err != nil {
+		if d.payload, err = payload.decompress(d.payload); err != nil {
 			return nil, err
 		}
+		c.payload = d.payload
 	}
 	return c, nil
 }
@@ -171,9 +185,9 @@ func contentOf(encoded []byte) *varint.Reader {
 	return r
 }
 
-// rowsOf returns a row for each offset that has an entry.
-func rowsOf(m *Meta) []row {
-	rows := make([]row, 0, m.Entries)
+// rowsOf returns a row for each offset that has an entry, in the memory of spare if that is large enough.
+func rowsOf(m *Meta, spare []row) []row {
+	rows := slices.Grow(spare[:0], int(m.Entries))
 	for _, run := range m.Holes.Without(m.Covers) {
 		for offset := run.First; offset <= run.Last; offset++ {
 			rows = append(rows, row{offset: offset})

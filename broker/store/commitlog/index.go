@@ -170,11 +170,12 @@ func (l *Log) writeIndex(s *segment) {
 // summarize returns the summary of a segment. It has room for more classes than a chunk's, so it reads those whose summaries are coarser.
 func (l *Log) summarize(x *index) (chunk.Summary, error) {
 	tally := chunk.NewTally(segmentClasses)
+	var decoder chunk.Decoder
 	for _, ref := range x.refs {
 		if tally.AddSummary(ref.Summary) {
 			continue
 		}
-		c, _, err := l.readChunk(&view{segment: x.segment, layout: x.segment.layout, ref: ref}, chunk.Subjects)
+		c, _, err := l.readChunk(&view{segment: x.segment, layout: x.segment.layout, ref: ref}, chunk.Subjects, &decoder)
 		if err != nil {
 			return nil, err
 		}

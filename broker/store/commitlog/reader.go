@@ -10,7 +10,7 @@ import (
 	"geomq/internal/sys"
 )
 
-// reader implements part.Store. Its entries share the memory of chunks, which is never reused, so a Batch's Buffer stays empty.
+// reader implements part.Store. Its entries share the memory of chunks, so a Batch's Buffer stays empty.
 type reader struct {
 	log  *Log
 	walk walk
@@ -51,6 +51,7 @@ func (r *reader) ReadBatch(from geo.Offset, maxBytes int, b *part.Batch) error {
 	b.Reset()
 	if b.Uncached {
 		r.current = nil
+		r.walk.reuseChunks()
 	}
 	rest := geo.Range{First: from, Last: math.MaxInt64}
 	size := 0

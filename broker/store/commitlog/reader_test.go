@@ -3,6 +3,7 @@ package commitlog
 import (
 	"errors"
 	"fmt"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -240,4 +241,26 @@ func readConcurrently(store part.Store, uncached bool, deleted geo.Offset) error
 		}
 	}
 	return nil
+}
+
+// The scrubber's garbage would keep the heap of an idle broker large.
+func TestUncachedScanReusesItsMemory(t *testing.T) {
+	const entries, bodyBytes = 10_000, 1000
+	l := Open(&Options{FS: vfstest.New(1)}, testDir, Config{}, State{})
+	for offset := range geo.Offset(entries) {
+		l.Append([]entry.Entry{{Offset: offset + 1, Subject: []byte("a"), Body: make([]byte, bodyBytes)}})
+	}
+	must(t, l.Flush())
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	reader := l.NewReader()
+	batch := part.Batch{Uncached: true}
+	for next := geo.Offset(1); next <= entries; next += geo.Offset(len(batch.Entries)) {
+		must(t, reader.ReadBatch(next, 256<<10, &batch))
+	}
+	runtime.ReadMemStats(&after)
+	if bytes := after.TotalAlloc - before.TotalAlloc; bytes > entries*bodyBytes/3 {
+		t.Errorf("the scan of %d bytes has allocated %d", entries*bodyBytes, bytes)
+	}
 }

@@ -17,7 +17,8 @@ type walk struct {
 	backward bool
 	// detail is what is loaded of each chunk that has visible entries. If it is 0, no chunk is read, and recorded damage is trusted.
 	detail chunk.Detail
-	// uncached makes the walk read every chunk from its file, and add nothing to the cache.
+	// uncached makes the walk read every chunk from its file, and add nothing to the cache. The chunk is then valid only until
+	// reuseChunks is called, which run does after each visit.
 	uncached bool
 	// skip, if it is set, is offered each segment and each chunk without recorded damage. It reports whether it has dealt with the
 	// view, which is then not visited. A segment's view has its summary only if summaries is set.
@@ -28,12 +29,33 @@ type walk struct {
 
 	offered *segment // the last one that skip has declined
 	index   *index   // the last one used
+	// decoders has the memory of an uncached walk's chunks. The first inUse have chunks that are still valid.
+	decoders []*chunk.Decoder
+	inUse    int
+}
+
+// maxDecoders limits the chunks whose memory a walk keeps.
+const maxDecoders = 8
+
+// reuseChunks lets the next chunks of an uncached walk replace the earlier ones. A scan would otherwise keep the collector busy.
+func (w *walk) reuseChunks() { w.inUse = 0 }
+
+func (w *walk) nextDecoder() *chunk.Decoder {
+	if !w.uncached || w.inUse == maxDecoders {
+		return new(chunk.Decoder)
+	}
+	if w.inUse == len(w.decoders) {
+		w.decoders = append(w.decoders, new(chunk.Decoder))
+	}
+	w.inUse++
+	return w.decoders[w.inUse-1]
 }
 
 // run calls visit with views of consecutive offsets of r, until it returns false. It passes the offsets outside the extent.
 func (w *walk) run(r geo.Range, visit func(*view) bool) error {
 	r.Last = min(r.Last, w.log.Last())
 	for {
+		w.reuseChunks()
 		v, skipped, err := w.step(r)
 		if v == nil {
 			return err
@@ -128,7 +150,7 @@ func (w *walk) read(v *view) error {
 	if verbatim {
 		detail = chunk.Subjects
 	}
-	c, encoded, err := w.log.readChunk(v, detail)
+	c, encoded, err := w.log.readChunk(v, detail, w.nextDecoder())
 	if isDamage(err) {
 		v.damage = err
 		return nil
@@ -169,14 +191,14 @@ func (w *walk) rescan(v *view) error {
 }
 
 // readChunk reads, verifies and decodes the chunk of a view. If the error is damage, it has been recorded.
-func (l *Log) readChunk(v *view, detail chunk.Detail) (c *chunk.Chunk, encoded []byte, err error) {
+func (l *Log) readChunk(v *view, detail chunk.Detail, decoder *chunk.Decoder) (c *chunk.Chunk, encoded []byte, err error) {
 	encoded = make([]byte, v.ref.size)
 	err = l.readSegment(v.segment, v.layout.id, func(file vfs.File) error { return readFull(file, encoded, v.ref.position) })
 	if err == nil {
 		err = chunk.Verify(encoded, chunk.Location{Segment: v.layout.id, Position: v.ref.position})
 	}
 	if err == nil {
-		c, err = chunk.Decode(encoded, detail)
+		c, err = decoder.Decode(encoded, detail)
 	}
 	if err == nil && c.Stats != v.ref.Stats {
 		err = chunk.ErrCorrupt
