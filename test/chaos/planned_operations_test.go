@@ -6,13 +6,17 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
 	"geomq/configs"
+	"geomq/geo/states"
+	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -38,21 +42,25 @@ var plannedOperations = []plannedOperation{
 	{name: "add", title: "Add a region", perform: (*generated).addNorth},
 	{name: "remove", title: "Remove a region", prepare: (*generated).addNorth, perform: (*generated).removeNorth},
 	{name: "all", title: "All of these in turn", perform: (*generated).performAll},
-	{name: "upgrade", title: "Upgrade from the previous release", from: testkit.PreviousRelease, perform: (*generated).upgrade},
+	{name: "upgrade", title: "Upgrade from the previous release", from: testkit.PreviousRelease,
+		prepare: (*generated).upgradeGatewaysAndWitness, perform: (*generated).upgradeRegions},
 }
 
-// stepTimeout limits each step of an operation.
-const stepTimeout = 2 * time.Minute
+const (
+	// stepTimeout limits each step of an operation.
+	stepTimeout = 2 * time.Minute
+	// settleTime separates operations, because the limits apply to each. When a deployment is healthy again, its gateways may
+	// still have to move their clients, and the pause begins only then.
+	settleTime = 2 * maxPause
+)
 
 func (g *generated) logStep(format string, args ...any) {
 	g.t.Helper()
 	g.t.Logf("%s %s", time.Now().Format(millisecondClock), fmt.Sprintf(format, args...))
 }
 
-// performAll performs the operations on one deployment. The limits apply to each operation, so they must not overlap. When
-// a deployment is healthy again, its gateways may still have to move their clients, and the pause begins only then.
+// performAll performs the operations on one deployment.
 func (g *generated) performAll() {
-	const settleTime = 2 * maxPause
 	drainAndFailBack := func() {
 		g.drainEast()
 		g.failBack("east")
@@ -104,8 +112,8 @@ func (g *generated) restartWest() {
 	g.failBack("west")
 }
 
-// upgrade restarts every process with this version.
-func (g *generated) upgrade() {
+// upgradeGatewaysAndWitness restarts them with this version. Each region has one gateway, so its clients are disconnected meanwhile.
+func (g *generated) upgradeGatewaysAndWitness() {
 	g.binary = testkit.Binary(g.t)
 	for _, region := range []string{"east", "west"} {
 		g.terminate(g.gateway(region))
@@ -115,20 +123,39 @@ func (g *generated) upgrade() {
 	g.terminate(witness)
 	g.start(witness)
 	g.awaitReady(witness)
-	g.restartEastAtOnce()
-	g.restartWest()
 }
 
-// restartEastAtOnce stops the whole cluster before it starts a broker, because it cannot mix this version with the previous one.
-func (g *generated) restartEastAtOnce() {
-	g.drainEast()
-	for _, s := range g.nodes("east") {
-		g.terminate(s)
+// upgradeRegions restarts the regions with this version, one at a time. It stops a whole cluster before it starts a broker,
+// because a cluster cannot mix this version with the previous one.
+func (g *generated) upgradeRegions() {
+	for _, region := range []string{"east", "west"} {
+		g.drainRegion(region)
+		for _, s := range g.nodes(region) {
+			g.terminate(s)
+		}
+		for _, s := range g.nodes(region) {
+			g.start(s)
+		}
+		g.awaitFailback(region)
+		time.Sleep(settleTime)
 	}
-	for _, s := range g.nodes("east") {
-		g.start(s)
+}
+
+// awaitFailback waits until a region has failed back by itself.
+func (g *generated) awaitFailback(region string) {
+	for deadline := time.Now().Add(stepTimeout); ; time.Sleep(time.Second) { // each check starts a process
+		out, _ := g.run("status", "--json") // its exit code also reports the drained region
+		var status api.Status
+		err := json.Unmarshal([]byte(out), &status)
+		isUp := func(r api.Region) bool { return string(r.Name) == region && r.Standing.State == states.Up }
+		if err == nil && slices.ContainsFunc(status.Regions, isUp) {
+			g.logStep("%s has failed back", region)
+			return
+		}
+		if time.Now().After(deadline) {
+			g.t.Fatalf("%s has not failed back:\n%s", region, out)
+		}
 	}
-	g.failBack("east")
 }
 
 func (g *generated) terminate(s *daemon) {

@@ -164,11 +164,7 @@ func (op plannedOperation) report(t *testing.T, client plannedClient, apps []*tr
 			misses := seen.misses[kind]
 			counts[kind] += len(misses)
 			examples := misses[:min(len(misses), maxExamples)]
-			report := t.Errorf
-			if op.from != "" && kind != lostMessage { // the running release determines how its processes stop
-				report = t.Logf
-			}
-			report("%s: %s saw %d %s:\n%s", op.name, app.name, len(misses), kind, strings.Join(examples, "\n"))
+			t.Errorf("%s: %s saw %d %s:\n%s", op.name, app.name, len(misses), kind, strings.Join(examples, "\n"))
 		}
 	}
 	return fmt.Sprintf("| %s | %s | %d | %d | %.1f s | %.1f s | %d | %d | %d |", op.title, client.title, total.publishes, counts[failedPublish],
