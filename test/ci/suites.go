@@ -150,7 +150,7 @@ func fullSuites(all testSet) []*suite {
 		isolated(suite{name: "java", dir: "test/rocketmq", workers: 1, build: []string{"-tags=java"}},
 			all.where(func(t test) bool { return t.module == "test/rocketmq" && t.tags == "java" })),
 		all.packages(suite{name: "simulate-files", dir: ".", args: []string{"-rapid.checks=300"}},
-			func(t test) bool { return t.Dir == "broker/store/commitlog" || t.Dir == "broker/store/chunk" }),
+			func(t test) bool { return t.Dir == "broker/store/commitlog" || t.Dir == "geo/chunk" }),
 		all.packages(suite{name: "simulate-shards", dir: ".", args: []string{"-schedules=300"}},
 			func(t test) bool { return t.Dir == "broker/store/simulation" }),
 		isolated(suite{name: "load", workers: 1, build: []string{"-tags=slow,load"}, timeout: 30 * time.Minute}, all.tagged("load,slow")),

@@ -9,9 +9,9 @@ import (
 
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/engine"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/internal/sys"
 )
 

@@ -4,7 +4,7 @@ import (
 	"container/list"
 	"sync"
 
-	"geomq/broker/store/chunk"
+	"geomq/geo/chunk"
 )
 
 // Cache has the most recently used decoded chunks, indexes and summaries of any number of logs. It is safe for concurrent use.

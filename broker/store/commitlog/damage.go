@@ -5,8 +5,8 @@ import (
 	"syscall"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // Damaged returns the offsets of the extent that have been found damaged, and are not deleted.

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/broker/store/vfs/vfstest"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 

@@ -4,8 +4,8 @@ import (
 	"fmt"
 	"slices"
 
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 

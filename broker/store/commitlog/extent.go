@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // extent reads chunks only if something that it needs has been outdated: by damage, by a repair, or by hiding an entry at either end.

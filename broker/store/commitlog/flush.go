@@ -4,8 +4,8 @@ import (
 	"errors"
 	"io/fs"
 
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // writer is the state of a log's files. Log.writeMu guards it.

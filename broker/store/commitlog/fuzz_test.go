@@ -9,10 +9,10 @@ import (
 	"testing"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/broker/store/vfs/vfstest"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // fuzzLog returns a log with two segments, holes, hidden entries and damage.

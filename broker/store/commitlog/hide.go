@@ -1,8 +1,8 @@
 package commitlog
 
 import (
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // Delete hides the entries and the damage at some offsets, which become holes. It ignores the offsets outside the extent, and writes

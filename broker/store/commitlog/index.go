@@ -9,9 +9,9 @@ import (
 	"slices"
 	"sort"
 
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/varint"
 )
 

@@ -10,9 +10,9 @@ import (
 	"sync/atomic"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 )

@@ -13,10 +13,10 @@ import (
 	"testing/cryptotest"
 
 	"geomq/broker/log/part/parttest"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/broker/store/vfs/vfstest"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 

@@ -4,8 +4,8 @@ import (
 	"math"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 )

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"sort"
 
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 

@@ -6,9 +6,9 @@ import (
 	"io"
 	"slices"
 
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // pageBytes is the unit in which a scan searches for the next chunk, and so the most that an unreadable sector can conceal.

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // search is a walk over the entries that match a filter.

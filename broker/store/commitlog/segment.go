@@ -12,9 +12,9 @@ import (
 	"strings"
 	"sync"
 
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // A segment is the file ID.log, which is a sequence of chunks and nothing else. The ID is random, and has 16 hexadecimal digits. Only

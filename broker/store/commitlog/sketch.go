@@ -7,7 +7,7 @@ import (
 
 	"github.com/cespare/xxhash/v2"
 
-	"geomq/broker/store/chunk"
+	"geomq/geo/chunk"
 	"geomq/geo/varint"
 )
 

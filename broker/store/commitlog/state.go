@@ -4,8 +4,8 @@ import (
 	"encoding/binary"
 	"math"
 
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/varint"
 )
 

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 

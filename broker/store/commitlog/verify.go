@@ -3,9 +3,9 @@ package commitlog
 import (
 	"errors"
 
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // Verify reads the chunks of r in the first segment that has any, from the disk instead of a cache, and updates Damaged. It returns the

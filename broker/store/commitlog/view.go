@@ -4,8 +4,8 @@ import (
 	"iter"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // view is a snapshot of some offsets of a chunk, or of a segment before it is narrowed to one of its chunks.

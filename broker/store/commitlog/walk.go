@@ -5,9 +5,9 @@ import (
 	"io/fs"
 	"slices"
 
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 // walk visits the chunks of a range of offsets. Every read, search, count and copy is a walk. It holds no lock between its steps, and

@@ -6,9 +6,9 @@ import (
 	"time"
 
 	"geomq/broker/log/part"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/commitlog"
 	"geomq/geo"
+	"geomq/geo/chunk"
 )
 
 const (

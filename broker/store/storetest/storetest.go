@@ -15,10 +15,10 @@ import (
 	"time"
 
 	"geomq/broker/log/logstore"
-	"geomq/broker/store/chunk"
 	"geomq/broker/store/shard"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 	"geomq/internal/testkit/must"
