@@ -41,8 +41,8 @@ func newBenchMirror(a *app) *cobra.Command {
 		Short: "Compare replica catch-up with a JetStream mirror",
 		Long: `mirror measures how fast an empty replica catches up with an origin that holds
 many events. It alternates between a geomq link and a JetStream mirror over a
-leafnode connection with s2 compression. It also measures publishing while
-nothing is replicated and, on Linux, CPU time, memory and idle cost.
+leafnode connection with s2 compression. It also measures publishing, without
+replication and until it is replicated, and, on Linux, CPU time, memory and idle cost.
 
 Each round starts two new regions of separate processes with TLS. They are
 connected directly, unless --delay or --mbit is given. With either, even if it

@@ -68,7 +68,7 @@ type Scenario []func(*trial, context.Context) error
 
 // The scenarios of Compare.
 var (
-	CatchUpScenario = Scenario{(*trial).idle, (*trial).catchUp, (*trial).peakMemory}
+	CatchUpScenario = Scenario{(*trial).idle, (*trial).catchUp, (*trial).publishUntilReplicated, (*trial).peakMemory}
 	ClientScenario  = Scenario{(*trial).produce, (*trial).consume}
 )
 

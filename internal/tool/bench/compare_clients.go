@@ -24,7 +24,7 @@ const (
 	clientTime = 2 * time.Second
 )
 
-// produce measures concurrent producers without replication, with it, and with a confirmation of each message.
+// produce measures a single producer, and then concurrent ones without replication, with it, and with a confirmation of each message.
 func (t *trial) produce(ctx context.Context) error {
 	source, err := t.connectLeader(ctx, sourceRegion)
 	if err != nil {
@@ -43,10 +43,10 @@ func (t *trial) produce(ctx context.Context) error {
 		_, err := awaitStream(ctx, sink, trialStream, uint64(total), replicaPollInterval)
 		return err
 	}
-	run := func(name string, replicated, confirmed bool) error {
-		return t.measure(fmt.Sprintf("%d producers, %s", concurrentProducers, name), func() (int, time.Duration, error) {
+	run := func(producers int, name string, replicated, confirmed bool) error {
+		return t.measure(name, func() (int, time.Duration, error) {
 			began := time.Now()
-			n, err := t.runProducers(ctx, source, confirmed)
+			n, err := t.runProducers(ctx, source, producers, confirmed)
 			took := time.Since(began)
 			total += n
 			if err == nil && replicated {
@@ -55,25 +55,29 @@ func (t *trial) produce(ctx context.Context) error {
 			return n, took, err
 		})
 	}
-	if err := run("nothing replicated", false, false); err != nil {
+	if err := run(1, "1 producer, nothing replicated", false, false); err != nil {
+		return err
+	}
+	many := fmt.Sprintf("%d producers, ", concurrentProducers)
+	if err := run(concurrentProducers, many+"nothing replicated", false, false); err != nil {
 		return err
 	}
 	if err := errors.Join(t.system.replicate(ctx, true), awaitReplica()); err != nil {
 		return err
 	}
-	if err := run("replicated", true, false); err != nil || t.side == Native {
+	if err := run(concurrentProducers, many+"replicated", true, false); err != nil || t.side == Native {
 		return err
 	}
-	return run("confirmed", true, true)
+	return run(concurrentProducers, many+"confirmed", true, true)
 }
 
 // runProducers publishes for clientTime, and returns the number of messages.
-func (t *trial) runProducers(ctx context.Context, js jetstream.JetStream, confirmed bool) (int, error) {
+func (t *trial) runProducers(ctx context.Context, js jetstream.JetStream, producers int, confirmed bool) (int, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	var count atomic.Int64
 	var wg sync.WaitGroup
-	for began, i := time.Now(), 0; i < concurrentProducers; i++ {
+	for began, i := time.Now(), 0; i < producers; i++ {
 		wg.Go(func() {
 			for ctx.Err() == nil && time.Since(began) < clientTime {
 				e := t.events[int(count.Add(1))%len(t.events)]

@@ -91,3 +91,19 @@ func (t *trial) catchUp(ctx context.Context) error {
 	}
 	return err
 }
+
+// publishUntilReplicated publishes the events a second time, and measures until the replica has them too.
+func (t *trial) publishUntilReplicated(ctx context.Context) error {
+	sink, err := t.connect(ctx, t.nodesOf(sinkRegion)[0])
+	if err != nil {
+		return err
+	}
+	sys.Sleep(ctx, cooldownTime)
+	return t.measure("publishing until replicated", func() (int, time.Duration, error) {
+		began, err := t.publishAll(ctx)
+		if err == nil {
+			_, err = awaitStream(ctx, sink, trialStream, uint64(2*len(t.events)), replicaPollInterval)
+		}
+		return len(t.events), time.Since(began), err
+	})
+}

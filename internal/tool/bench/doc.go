@@ -61,7 +61,7 @@
 // can differ from the ratio of the two medians.
 //
 //   - With three brokers, both the plain stream and its mirror have three replicas.
-//   - `geomq bench mirror` gives publishing, catching up, peak memory, and the idle costs.
+//   - `geomq bench mirror` gives publishing, catching up, publishing until replicated, peak memory, and the idle costs.
 //   - Idle costs are measured for 4 s, beginning 2 s after the deployment is healthy. Memory is the resident set,
 //     including the program's code.
 //   - Before each measurement of separate processes, the benchmark touches and frees some memory. A virtual machine may
