@@ -17,7 +17,7 @@ import (
 func storeConfig(b *Broker) logstore.Config {
 	cfg := logstore.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
-		App:       publish.Broker{Wire: func() wire.Config { return b.engine.Wire() }, Token: b.token, SendQueue: b.sendQueue},
+		App:       publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue},
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
 		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
@@ -34,13 +34,26 @@ func storeConfig(b *Broker) logstore.Config {
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
 func (b *Broker) systemWire() wire.Config {
-	dial := func(context.Context) (net.Conn, error) {
-		if s := b.server(); s != nil && s.Running() {
-			return s.InProcessConn()
-		}
-		return nil, server.ErrServerNotRunning
+	return wire.Config{Dial: b.dialInProcess, User: access.System, Password: access.Password(b.localSecret, access.System), Log: b.cfg.Log}
+}
+
+// publishWire uses a socket only without TLS. The server then writes many messages at once, but otherwise about one at a time,
+// and a context switch costs less than a TLS record and its system call.
+func (b *Broker) publishWire() wire.Config {
+	cfg := b.engine.Wire()
+	if cfg.TLS != nil {
+		cfg.TLS = nil
+		cfg.URL = ""
+		cfg.Dial = b.dialInProcess
 	}
-	return wire.Config{Dial: dial, User: access.System, Password: access.Password(b.localSecret, access.System), Log: b.cfg.Log}
+	return cfg
+}
+
+func (b *Broker) dialInProcess(context.Context) (net.Conn, error) {
+	if s := b.server(); s != nil && s.Running() {
+		return s.InProcessConn()
+	}
+	return nil, server.ErrServerNotRunning
 }
 
 // routedPublishes is the size of the publishes that may wait for a shard's leader to read them, unless a memory budget allows more.

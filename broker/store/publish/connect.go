@@ -23,8 +23,7 @@ const (
 
 // Broker gives access to the embedded server.
 type Broker struct {
-	// Wire returns the settings for connecting to the logs' account with geomq's own rights. Prefer a loopback socket to
-	// InProcessConn, on which the server passes about one message per context switch.
+	// Wire returns the settings for connecting to the logs' account with geomq's own rights.
 	Wire func() wire.Config
 	// Connected, if not nil, prepares each such connection before it subscribes.
 	Connected func(*wire.Conn) error
