@@ -8,12 +8,17 @@ import (
 
 	"geomq/dedupe"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 )
 
-// recentEntries is how many resent entries a session recognises from memory; older ones are compared with the replica.
-const recentEntries = 4096
+const (
+	// recentEntries is how many resent entries a session recognises from memory; older ones are compared with the replica.
+	recentEntries = 4096
+	// maxChunkBatch is the uncompressed size at which a batch takes no further chunk.
+	maxChunkBatch = 4 << 20
+)
 
 // batch is an unpacked frame passed from the unpack stage to the apply stage, or another action that must stay ordered
 // with the frames.
@@ -23,7 +28,9 @@ type batch struct {
 	entries  []entry.Entry
 	digests  []entry.Digest // one digest per entry
 	fresh    []entry.Entry  // the entries that the replica does not have yet
-	err      *Failed
+	// chunks are stored instead of the entries, which are those of the last chunk.
+	chunks []chunk.Packed
+	err    *Failed
 }
 
 // releaseBatch frees the buffers of the next batch.
@@ -93,6 +100,10 @@ func (s *sinkSession) append(ctx context.Context, appender Appender, b *batch, w
 	newest := &b.fresh[len(b.fresh)-1]
 	s.marks.put(newest.Offset, newest.Time)
 	s.link.adjustAge(b.fresh)
+	if len(b.chunks) > 0 {
+		s.handed = newest.Offset
+		return appender.AppendChunks(ctx, b.chunks, s.link.clock.Off())
+	}
 	rest := b.fresh
 	for _, r := range without {
 		at := int(r.First - rest[0].Offset)
@@ -163,10 +174,15 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 			*b = batch{unpacker: Unpacker{stream: b.unpacker.stream}}
 		}
 		b.work = work
+		b.chunks = nil
 		b.err = nil
 		switch work := work.(type) {
 		case Apply:
-			b.err = s.unpack(ctx, b, work, recent)
+			if isWholeChunk(work) {
+				b.err = s.unpackChunks(ctx, b, work, recent)
+			} else {
+				b.err = s.unpack(ctx, b, work, recent)
+			}
 		case Leave:
 			if work.Why == WhyEpochs {
 				s.sums.hole(geo.Range{First: work.First, Last: work.Last})
@@ -183,6 +199,31 @@ func (s *sinkSession) unpackAll(ctx context.Context, free, full chan *batch, rec
 		if b.err != nil {
 			return
 		}
+	}
+}
+
+// isWholeChunk reports whether an action applies a stored chunk, all of whose entries the replica needs.
+func isWholeChunk(work Action) bool {
+	a, ok := work.(Apply)
+	return ok && a.Frame.Codec == storedChunk && a.Skip == 0 && len(a.Without) == 0
+}
+
+// unpackChunks checks a chunk and those that wait behind it, and adds them to b, so that they share one commit.
+func (s *sinkSession) unpackChunks(ctx context.Context, b *batch, a Apply, recent *dedupe.Recent) *Failed {
+	for size := 0; ; {
+		if failed := s.unpack(ctx, b, a, recent); failed != nil {
+			return failed
+		}
+		b.chunks = append(b.chunks, a.Frame.chunk())
+		size += int(a.Frame.Raw)
+		if size >= maxChunkBatch {
+			return nil
+		}
+		next, ok := s.work.takeIf(isWholeChunk)
+		if !ok {
+			return nil
+		}
+		a = next.(Apply)
 	}
 }
 

@@ -23,6 +23,7 @@ const (
 var codecNames = [...]string{
 	None: "none", S2: "s2", Zstd: "zstd",
 	zstdStream: "zstd-stream", zstdStrong: "zstd-strong", zstdLive: "zstd-live", shapesFirst: "shapes-first", zstdNext: "zstd-next",
+	storedChunk: "chunk",
 }
 
 // String returns the name used in the configuration and the handshake.

@@ -66,7 +66,10 @@
 // about 3 MiB at the sink. The source compresses strongly only while it waits for credit and producers are not busy, so
 // the first 16 MiB of a backlog always use the fast level. A process has at most 8 strong encoders of about 10 MiB, and
 // 16 fast ones of about 5 MiB. Package shapes compares the levels.
-// With Tuning.Adaptive, a backlog uses S2 while the CPU is the bottleneck (codec_selector.go).
+//
+// With Tuning.Adaptive, a source sends the log's stored chunks instead, while its path has room (chunks.go, path_gauge.go).
+// It still verifies their entries, and so does the sink, whose replica then stores the same bytes. A chunk with holes, or with
+// deleted or trimmed entries, travels as entries. A source of 0.5.0 uses S2 in that situation.
 //
 // # Credit and admission
 //

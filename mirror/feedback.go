@@ -18,7 +18,7 @@ type resize struct {
 	frame   int
 }
 
-// receipt reports the uncompressed bytes that have arrived, whether or not they are applied. It allows the source to use S2.
+// receipt reports the uncompressed bytes that have arrived, whether or not they are applied. A source sends stored chunks only while receipts are punctual.
 type receipt struct {
 	session  Session
 	received uint64

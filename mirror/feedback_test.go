@@ -96,37 +96,6 @@ func TestRelayPassesOnOnlyOffsetsThatItHas(t *testing.T) {
 	})
 }
 
-func TestS2IsUsedOnlyIfTheCPUIsTheBottleneck(t *testing.T) {
-	const ms = time.Millisecond
-	for name, c := range map[string]struct {
-		// interval separates two MiB at the source, of which zstd takes 2 ms, and transfer is their time on the path.
-		interval, transfer time.Duration
-		backlog, want      bool
-	}{
-		"fast path":         {interval: 3 * ms, transfer: ms, backlog: true, want: true},
-		"full path":         {interval: 3 * ms, transfer: 9 * ms, backlog: true},
-		"waiting for disks": {interval: 50 * ms, transfer: ms, backlog: true},
-		"steady traffic":    {interval: 3 * ms, transfer: ms},
-	} {
-		const roundTrip = 80 * ms
-		var s codecSelector
-		s.answered(roundTrip)
-		var sent, arrived time.Time
-		used := false
-		for bytes := uint64(receiptInterval); bytes < 100*receiptInterval; bytes += receiptInterval {
-			used = s.useS2(c.backlog) || used
-			s.compressed(receiptInterval, 2*ms)
-			sent = sent.Add(c.interval)
-			arrived = sent.Add(max(arrived.Sub(sent), 0) + c.transfer)
-			s.sent(byteMark{bytes, sent})
-			s.received(byteMark{bytes, arrived.Add(roundTrip)})
-		}
-		if used != c.want || s.useS2(false) {
-			t.Errorf("%s: S2 was used: %v", name, used)
-		}
-	}
-}
-
 type limitedDialer struct {
 	Dialer
 	limiter RateLimiter

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 
@@ -32,6 +33,14 @@ type Reader interface {
 	// next call. If ctx is cancelled, Next returns its error and loses no entries.
 	Next(ctx context.Context) ([]entry.Entry, error)
 	Close() error
+}
+
+// ChunkReader is a Reader of a log that is stored in chunks.
+type ChunkReader interface {
+	Reader
+	// NextChunks is like Next for a caller that reads each entry once. It also returns stored chunks that the entries include
+	// whole, which the caller may keep. With storedOnly, it may wait until the entries are in a stored chunk.
+	NextChunks(ctx context.Context, storedOnly bool) ([]entry.Entry, []chunk.Packed, error)
 }
 
 // HeldLog is a readable CommitLog in this cluster, either origin or replica.
@@ -98,6 +107,8 @@ type Appender interface {
 	// Append sends consecutive entries to the broker and returns before they are applied. It blocks while too much is
 	// in flight. The caller may reuse entries when it returns.
 	Append(ctx context.Context, entries []entry.Entry) error
+	// AppendChunks is like Append for the entries of consecutive, valid chunks. Their Kept is their Time plus skew.
+	AppendChunks(ctx context.Context, chunks []chunk.Packed, skew time.Duration) error
 	// Skip turns the offsets after the last appended entry, up to through, into holes, and waits until that is done.
 	Skip(ctx context.Context, through geo.Offset) error
 	// Done is closed when the appender has failed; Err returns the reason.

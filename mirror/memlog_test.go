@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -19,7 +20,9 @@ var ordersLog = geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "us-e
 // memLog is a deliberately simple in-memory CommitLog, for an origin or a replica. Like the broker, it accepts only the
 // next offset.
 type memLog struct {
-	faults memFaults
+	faults       memFaults
+	chunked      bool // its readers are ChunkReaders
+	chunkAppends atomic.Int64
 
 	mu      sync.Mutex
 	first   geo.Offset
@@ -145,7 +148,11 @@ func (l *memLog) Read(_ context.Context, from geo.Offset) (Reader, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.reads++
-	return &memReader{log: l, next: from, stalled: l.faults.stalled}, nil
+	reader := &memReader{log: l, next: from, stalled: l.faults.stalled}
+	if l.chunked {
+		return chunkedReader{reader}, nil
+	}
+	return reader, nil
 }
 
 type memReader struct {

@@ -87,6 +87,9 @@ type Hello struct {
 	Gaps geo.Ranges `json:"gaps,omitempty"`
 	// Codecs lists the codecs that the sink can decompress, in order of preference.
 	Codecs []string `json:"codecs"`
+	// Chunks allows frames that are stored chunks. Prompt forbids waiting for one, because producers wait for the replica.
+	Chunks bool `json:"chunks,omitempty"`
+	Prompt bool `json:"prompt,omitempty"`
 	// Heartbeat is the heartbeat interval of both sides.
 	Heartbeat time.Duration `json:"heartbeat"`
 	// Flushed indicates that the replica's entries are synced to disk before a Credit reports them.

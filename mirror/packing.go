@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 )
@@ -41,12 +42,13 @@ type packing struct {
 	sent   time.Time
 	burst  int // consecutive frames after which further entries were waiting
 	tuner  compressionTuner
+	chunks chunkQueue
 	// buffered is set while the packer has the buffers of earlier frames.
 	buffered bool
 
 	// The session's goroutine uses these fields too.
-	size     atomic.Int64
-	selector codecSelector
+	size atomic.Int64
+	path pathGauge
 }
 
 func (p *packing) run(ctx context.Context) error {
@@ -58,12 +60,43 @@ func (p *packing) run(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		for i := range entries {
-			if err := p.add(ctx, &entries[i]); err != nil {
-				return err
-			}
+		if err := p.addAll(ctx, entries); err != nil {
+			return err
 		}
 	}
+}
+
+// sendsChunks reports whether stored chunks replace their entries now. A session with small frames has a slow path.
+func (p *packing) sendsChunks() bool { return p.size.Load() > maxFrame/2 && p.path.hasRoom() }
+
+func (p *packing) addAll(ctx context.Context, entries []entry.Entry) (err error) {
+	for len(entries) > 0 && err == nil {
+		if entries[0].Offset < p.next {
+			return fmt.Errorf("the holder's reader went backwards: got offset %d, expected %d", entries[0].Offset, p.next)
+		}
+		if c, found := p.chunks.take(entries); found && p.sendsChunks() {
+			err = p.emitChunk(ctx, c)
+			entries = entries[c.Offsets.Len():]
+		} else {
+			err = p.add(ctx, &entries[0])
+			entries = entries[1:]
+		}
+	}
+	return err
+}
+
+// emitChunk sends the collected entries, and then a stored chunk. That ends any stream.
+func (p *packing) emitChunk(ctx context.Context, c chunk.Packed) error {
+	if p.packer.Count() > 0 {
+		if err := p.emit(ctx, true); err != nil {
+			return err
+		}
+	}
+	p.packer.Close()
+	p.next = c.Offsets.Last + 1
+	err := p.send(ctx, frameOf(c))
+	p.sent = time.Now()
+	return err
 }
 
 // emitPartial sends a partial frame if no more entries are available or maxLinger has passed. It ends the live stream
@@ -106,9 +139,6 @@ func (p *packing) wait(ctx context.Context) ([]entry.Entry, error) {
 }
 
 func (p *packing) add(ctx context.Context, e *entry.Entry) error {
-	if e.Offset < p.next {
-		return fmt.Errorf("the holder's reader went backwards: got offset %d, expected %d", e.Offset, p.next)
-	}
 	// A new frame starts after skipped offsets, which the source must explain. A large entry also starts a frame, so
 	// that no frame exceeds both p.size and one entry.
 	full := e.Offset > p.next || p.packer.Count() == MaxEntries || p.packer.Size()+e.Size() > int(p.size.Load())
@@ -147,15 +177,10 @@ func (p *packing) pack(more bool) *Frame {
 	continuesLive := p.packer.stream.live() && p.burst <= maxLiveBurst
 	startsLive := p.codec == zstdLive && !more && time.Since(p.sent) < liveInterval
 	switch {
-	case p.selector.useS2(more):
-		return p.packer.Pack(S2)
 	case continuesLive || startsLive:
 		return p.packer.PackFull(zstdLive)
 	case more:
-		began := time.Now()
-		frame := p.packer.PackFull(p.choose())
-		p.selector.compressed(frame.Raw, time.Since(began))
-		return frame
+		return p.packer.PackFull(p.choose())
 	}
 	return p.packer.Pack(p.choose())
 }

@@ -21,6 +21,14 @@ type scan struct {
 	sums   []entry.Digest // scratch
 }
 
+// sequentialReader keeps a scan from filling the broker's cache.
+type sequentialReader struct{ ChunkReader }
+
+func (r sequentialReader) Next(ctx context.Context) ([]entry.Entry, error) {
+	entries, _, err := r.NextChunks(ctx, false)
+	return entries, err
+}
+
 func openScan(ctx context.Context, held HeldLog, from geo.Offset) (*scan, error) {
 	s := &scan{held: held}
 	return s, s.reopen(ctx, from)
@@ -32,6 +40,9 @@ func (s *scan) reopen(ctx context.Context, from geo.Offset) error {
 	reader, err := s.held.Read(ctx, from)
 	if err != nil {
 		return fmt.Errorf("read from %d: %w", from, err)
+	}
+	if chunked, ok := reader.(ChunkReader); ok {
+		reader = sequentialReader{chunked}
 	}
 	s.reader = reader
 	s.batch = nil

@@ -33,11 +33,25 @@ func (q *queue[T]) take() (item T, ok bool) {
 	if q.closed {
 		return item, false
 	}
-	item = q.items[0]
+	return q.pop(), true
+}
+
+// takeIf returns the next item if there is one, and it is wanted. It does not block.
+func (q *queue[T]) takeIf(isWanted func(T) bool) (item T, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed || len(q.items) == 0 || !isWanted(q.items[0]) {
+		return item, false
+	}
+	return q.pop(), true
+}
+
+func (q *queue[T]) pop() T {
+	item := q.items[0]
 	var zero T
 	q.items[0] = zero
 	q.items = q.items[1:]
-	return item, true
+	return item
 }
 
 func (q *queue[T]) close() {

@@ -34,7 +34,7 @@ type SinkConfig struct {
 
 	// readOnly is set if the entries are not appended to a replica, so that later epochs need not be adopted first.
 	readOnly bool
-	// adaptive allows the source to change from zstd to S2.
+	// adaptive allows the source to send stored chunks.
 	adaptive bool
 }
 

@@ -14,6 +14,7 @@ func (s *Sink) start(initial ReplicaState) []Action {
 		Log: s.cfg.Log.Stream(), To: s.cfg.To, Credit: s.first, Frame: s.size,
 		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Unsealed: initial.Unsealed, MaxEntry: s.cfg.MaxEntry,
 		Deletions: initial.Deletions, DeletionSum: initial.DeletionSum, SkipsExpired: true, Flushed: s.cfg.Flushed, Standby: s.cfg.Confirm == ConfirmStandby,
+		Chunks: s.cfg.adaptive, Prompt: s.cfg.adaptive && s.cfg.Confirm == ConfirmPromptly,
 	}
 	if initial.Exists {
 		hello.From = initial.Last + 1

@@ -99,14 +99,14 @@ func (s *sourceSession) receive(ctx context.Context, ev Event) {
 	received, _ := ev.(Received)
 	switch m := received.Message.(type) {
 	case *Credit:
-		s.packing.selector.answered(time.Since(s.start))
+		s.packing.path.answered(time.Since(s.start))
 		s.reportProgress(Progress{Region: s.machine.hello.To, Last: m.Applied, Flushed: s.machine.hello.Flushed})
 	case *relayed:
 		s.reportProgress(Progress{Region: m.region, Last: m.last, Flushed: m.flushed, Opening: true, Relays: m.relays})
 	case *resize:
 		s.packing.size.Store(int64(max(m.frame, minFrame)))
 	case *receipt:
-		s.packing.selector.received(byteMark{m.received, time.Now()})
+		s.packing.path.received(byteMark{m.received, time.Now()})
 	}
 }
 
@@ -150,8 +150,8 @@ func (s *sourceSession) step(ctx context.Context, ev Event) {
 	for _, action := range s.machine.Step(ev) {
 		switch a := action.(type) {
 		case Send:
-			if a.Message.Kind() == KindFrame {
-				s.packing.selector.sent(byteMark{s.machine.bytes, time.Now()})
+			if f, ok := a.Message.(*Frame); ok && f.Raw >= minTimedFrame && s.machine.hello.Chunks {
+				s.packing.path.sent(byteMark{s.machine.bytes, time.Now()})
 			}
 			if failed := s.send(ctx, a.Message); failed != nil {
 				s.step(ctx, *failed)
@@ -256,7 +256,7 @@ func (s *sourceSession) read(ctx context.Context, a Read) {
 
 func (s *sourceSession) openReader(ctx context.Context, from geo.Offset) (Reader, error) {
 	proof := s.proof
-	proof.Held = countedLog{proof.Held, &s.batches}
+	proof.Held = countedLog{tappedLog{proof.Held, &s.packing.chunks}, &s.batches}
 	return Prove(ctx, proof, from)
 }
 

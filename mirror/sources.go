@@ -78,6 +78,7 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 		return
 	}
 	session := &sourceSession{machine: NewSource(), conn: conn, progress: s.Progress, log: s.Log.With("log", h.Log, "to", h.To)}
+	session.packing.chunks.linger = func() bool { return !h.Prompt && session.packing.sendsChunks() }
 	defer session.wait()
 	s.sessions.Store(sessionKey{h.Log, h.To}, session)
 	defer s.sessions.CompareAndDelete(sessionKey{h.Log, h.To}, session)

@@ -13,7 +13,7 @@ type Tuning struct {
 	Credit uint64 // maximum uncompressed bytes in flight
 	Frame  int    // uncompressed bytes per frame
 	Codec  Codec
-	// Adaptive lets a link that is short of CPU time catch up with S2 instead of Zstd.
+	// Adaptive lets a link with Zstd send stored chunks while its path has room. They need less CPU time, but more bytes.
 	Adaptive bool
 	// Bank is the pool from which the link borrows when Credit limits its throughput. If it is nil, Credit is fixed.
 	Bank *CreditPool

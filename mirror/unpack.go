@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 
@@ -15,6 +16,7 @@ const maxHeaders = maxFrame
 // Unpacker decodes frames. It is not safe for concurrent use. The zero value is ready for use.
 type Unpacker struct {
 	raw, headers []byte
+	chunks       chunk.Decoder
 	// stream, if set, is shared by the Unpackers that alternate in one session.
 	stream *unpackStream
 }
@@ -24,6 +26,12 @@ type Unpacker struct {
 func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	if f.Count > MaxEntries {
 		return dst, fmt.Errorf("%w: %d entries, at most %d are allowed", ErrFrame, f.Count, MaxEntries)
+	}
+	if u.stream == nil {
+		u.stream = new(unpackStream)
+	}
+	if f.Codec == storedChunk {
+		return u.unpackChunk(dst, f)
 	}
 	raw, err := u.decompress(f)
 	if err != nil {
@@ -53,11 +61,21 @@ func (u *Unpacker) Unpack(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
 	return dst, nil
 }
 
+func (u *Unpacker) unpackChunk(dst []entry.Entry, f *Frame) ([]entry.Entry, error) {
+	u.stream.end()
+	packed := f.chunk()
+	if f.Raw > MaxRaw || packed.Size() != int(f.Raw) {
+		return dst, fmt.Errorf("%w: %s: %w", ErrFrame, f.Codec, errLength)
+	}
+	c, err := u.chunks.Unpack(packed, chunk.Entries)
+	if err != nil {
+		return dst, fmt.Errorf("%w: %w", ErrFrame, err)
+	}
+	return c.AppendEntries(dst), nil
+}
+
 // decompress returns the uncompressed payload of f.
 func (u *Unpacker) decompress(f *Frame) ([]byte, error) {
-	if u.stream == nil {
-		u.stream = new(unpackStream)
-	}
 	if f.Codec.streamed() {
 		return u.stream.next(f.Codec, shrink(u.raw), f.Payload, int(f.Raw))
 	}

@@ -32,6 +32,8 @@ type world struct {
 	log    bytes.Buffer
 	logMu  sync.Mutex
 	calm   atomic.Bool // no more faults
+	// adaptive is Tuning.Adaptive.
+	adaptive bool
 
 	stopLink, stopAll func()
 	stopSealer        func()
@@ -103,6 +105,7 @@ func (w *world) startSealer() {
 func (w *world) startLink() {
 	ctx, cancel := context.WithCancel(context.Background())
 	w.link, w.stopLink, w.linkDone = NewLink(w.cfg), cancel, make(chan struct{})
+	w.link.tuning.Adaptive = w.adaptive
 	done := w.linkDone
 	go func() {
 		defer close(done)

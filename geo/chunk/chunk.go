@@ -3,6 +3,7 @@ package chunk
 import (
 	"math"
 	"reflect"
+	"slices"
 	"sort"
 
 	"geomq/geo"
@@ -59,6 +60,10 @@ type Chunk struct {
 	subjects []byte
 	text     string // a copy of subjects, so that a scan converts none
 	payload  []byte // the header and the body of each entry; nil if only Subjects were decoded
+
+	// These are set if the chunk has arrived in an encoded form; see packed.go.
+	sections []byte
+	summary  Summary
 }
 
 // row has the fixed fields of an entry. Each of its byte strings begins where the previous one in the same buffer ends.
@@ -113,6 +118,16 @@ func (c *Chunk) Entry(i int, e *entry.Entry) {
 		e.Header = c.payload[headerStart:r.headerEnd:r.headerEnd]
 	}
 	e.Body = c.payload[r.headerEnd:r.bodyEnd:r.bodyEnd]
+}
+
+// AppendEntries appends all entries, as Entry returns them.
+func (c *Chunk) AppendEntries(entries []entry.Entry) []entry.Entry {
+	entries = slices.Grow(entries, c.Len())
+	for i := range c.Len() {
+		entries = entries[:len(entries)+1]
+		c.Entry(i, &entries[len(entries)-1])
+	}
+	return entries
 }
 
 // Holes returns the covered offsets without an entry.

@@ -60,7 +60,7 @@ func TestChunksCoverEveryOffsetAndRoundTrip(t *testing.T) {
 				t.Fatalf("a chunk of %d bytes covers %v, and should begin at %d", c.Bytes, c.Covers, next)
 			}
 			next = c.Covers.Last + 1
-			decoded, err := Decode(Encode(nil, c, rapid.Bool().Draw(t, "compress")), Entries)
+			decoded, err := Decode(Encode(nil, c, rapid.SampledFrom([]Compression{Raw, Zstd, Fast}).Draw(t, "compression")), Entries)
 			if err != nil || decoded.Stats != c.Stats {
 				t.Fatalf("the chunk at %v: %v", c.Covers, err)
 			}
@@ -93,7 +93,7 @@ func sample(count int) *Chunk {
 func TestFormatIsStable(t *testing.T) {
 	const want = "c747510150000000762da1375efbbbc2" + "00030001010154a01f0c10000003612e300202013102" +
 		"0f0f000000d00f02030300070404612e30612e31" + "0e0e000000626f6479686561646572626f6479" + "05d00f"
-	encoded := Encode(nil, sample(2), false)
+	encoded := Encode(nil, sample(2), Raw)
 	Seal(encoded, Location{Segment: 1, Position: 2})
 	if got := hex.EncodeToString(encoded); got != want {
 		t.Errorf("the chunk is %s", got)
@@ -106,7 +106,7 @@ func TestFormatIsStable(t *testing.T) {
 
 func TestChecksumCoversEveryBitAndTheLocation(t *testing.T) {
 	at := Location{Segment: 7, Position: 100}
-	encoded := Encode(nil, sample(20), true)
+	encoded := Encode(nil, sample(20), Zstd)
 	Seal(encoded, at)
 	if err := Verify(encoded, at); err != nil {
 		t.Fatal(err)
@@ -130,9 +130,10 @@ func TestChecksumCoversEveryBitAndTheLocation(t *testing.T) {
 
 // FuzzDecode omits the checksum, which would reject nearly every input.
 func FuzzDecode(f *testing.F) {
-	f.Add(Encode(nil, sample(3), false))
-	f.Add(Encode(nil, sample(40), true))
-	f.Add(Encode(nil, &Chunk{Stats: StatsAfter(0)}, true))
+	f.Add(Encode(nil, sample(3), Raw))
+	f.Add(Encode(nil, sample(40), Zstd))
+	f.Add(Encode(nil, sample(40), Fast))
+	f.Add(Encode(nil, &Chunk{Stats: StatsAfter(0)}, Zstd))
 	f.Fuzz(func(t *testing.T, encoded []byte) {
 		_ = Verify(encoded, Location{})
 		meta, metaErr := DecodeMeta(encoded)
@@ -143,7 +144,7 @@ func FuzzDecode(f *testing.F) {
 		if metaErr != nil || meta.Stats != c.Stats || !slices.Equal(meta.Holes, c.Holes()) {
 			t.Fatalf("the meta is %v, %v, but the chunk has %v", meta, metaErr, c.Stats)
 		}
-		again, err := Decode(Encode(nil, c, false), Entries)
+		again, err := Decode(Encode(nil, c, Raw), Entries)
 		if err != nil || !reflect.DeepEqual(entriesOf(again), entriesOf(c)) {
 			t.Fatalf("the chunk does not round-trip: %v", err)
 		}

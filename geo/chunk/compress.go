@@ -6,12 +6,26 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/klauspost/compress/s2"
 	"github.com/klauspost/compress/zstd"
 
 	"geomq/geo/varint"
 )
 
-// A section is a byte string that may be compressed. It is a zstd frame if its stored size is less than its size.
+// Compression selects how Encode compresses headers and bodies.
+type Compression int
+
+const (
+	// Raw is no compression.
+	Raw Compression = iota
+	// Zstd is the usual compression.
+	Zstd
+	// Fast uses S2, which takes a third of the CPU time of Zstd, unless that saves too little.
+	Fast
+)
+
+// A section is a byte string that is compressed if its stored size is less than its size. It is then a zstd frame, or a block of S2
+// if the stored size has the bit fastBit set.
 //
 //	+---------------+-----------------+--------------+
 //	| size (varint) | stored size (4) | stored bytes |
@@ -19,9 +33,11 @@ import (
 type section struct {
 	size   int
 	stored []byte
+	fast   bool
 }
 
 const (
+	fastBit = 1 << 31
 	// minCompressedBytes is the size below which compression gains nothing.
 	minCompressedBytes = 128
 	// maxCodecs limits the encoders and the decoders of the process. Each has about a megabyte.
@@ -49,11 +65,23 @@ var (
 	})
 )
 
-func appendSection(b, raw []byte, compress bool) []byte {
+func appendSection(b, raw []byte, compression Compression) []byte {
 	b = binary.AppendUvarint(b, uint64(len(raw)))
 	b = le.AppendUint32(b, 0)
 	start := len(b)
-	if compress && len(raw) >= minCompressedBytes {
+	if len(raw) < minCompressedBytes {
+		compression = Raw
+	}
+	if compression == Fast {
+		b = slices.Grow(b, s2.MaxEncodedLen(len(raw)))
+		//lint:ignore SA1019 the WAL already uses S2, and MinLZ would be another dependency
+		stored := len(s2.Encode(b[start:cap(b)], raw))
+		if stored < len(raw)*3/4 { // otherwise zstd finds few matches too, and is fast
+			le.PutUint32(b[start-4:], uint32(stored)|fastBit)
+			return b[:start+stored]
+		}
+	}
+	if compression != Raw {
 		b = encoder().EncodeAll(raw, b)
 	}
 	if stored := len(b) - start; stored == 0 || stored >= len(raw) {
@@ -69,9 +97,17 @@ func readSection(r *varint.Reader) section {
 	if r.Failed() {
 		return section{}
 	}
-	stored := int64(le.Uint32(field))
+	stored := int64(le.Uint32(field) &^ fastBit)
 	r.Require(stored <= size)
-	return section{size: int(size), stored: r.Next(int(min(stored, size)))}
+	return section{size: int(size), stored: r.Next(int(min(stored, size))), fast: le.Uint32(field)&fastBit != 0}
+}
+
+// IsFast reports whether a chunk that has been verified would become smaller if it were encoded with Zstd.
+func IsFast(encoded []byte) bool {
+	r := contentOf(encoded)
+	ReadMeta(r)
+	_, payload, _ := readSections(r)
+	return payload.fast
 }
 
 // decompress returns the section's bytes, in the memory of spare if that is large enough. The result is not nil.
@@ -79,6 +115,16 @@ func (s section) decompress(spare []byte) ([]byte, error) {
 	buffer := func() []byte { return slices.Grow(spare[:0], s.size+decoderSlack) }
 	if len(s.stored) == s.size {
 		return append(buffer(), s.stored...), nil
+	}
+	if s.fast {
+		if size, err := s2.DecodedLen(s.stored); err != nil || size != s.size {
+			return nil, ErrCorrupt
+		}
+		raw, err := s2.Decode(buffer(), s.stored)
+		if err != nil {
+			return nil, ErrCorrupt
+		}
+		return raw, nil
 	}
 	// The encoder states the size of a frame from 256 bytes on, so a false size is rejected before it is allocated.
 	var header zstd.Header

@@ -1,9 +1,9 @@
-// Package chunk is the unit in which a CommitLog stores, verifies, compresses and copies its entries.
+// Package chunk is the unit in which a CommitLog stores, verifies, compresses and copies its entries. Links send it as a [Packed].
 //
 //	builder := chunk.NewBuilder(last, 256<<10)
 //	builder.Add(&e)
 //	builder.Cut()
-//	encoded := chunk.Encode(nil, builder.Complete()[0], true)
+//	encoded := chunk.Encode(nil, builder.Complete()[0], chunk.Zstd)
 //	chunk.Seal(encoded, location)
 //	...
 //	err := chunk.Verify(encoded, location)

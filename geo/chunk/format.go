@@ -2,7 +2,6 @@ package chunk
 
 import (
 	"encoding/binary"
-	"math"
 	"slices"
 
 	"geomq/geo"
@@ -61,14 +60,20 @@ func ReadMeta(r *varint.Reader) (m Meta) {
 }
 
 // Encode appends c to dst. The result must be sealed before it is stored or sent.
-func Encode(dst []byte, c *Chunk, compress bool) []byte {
+func Encode(dst []byte, c *Chunk, compression Compression) []byte {
 	start := len(dst)
 	dst = append(dst, Magic...)
 	dst = append(dst, make([]byte, HeaderBytes-len(Magic))...)
-	meta := Meta{Stats: c.Stats, Marker: c.Marker, Holes: c.Holes(), Summary: summarize(c)}
+	meta := Meta{Stats: c.Stats, Marker: c.Marker, Holes: c.Holes(), Summary: c.summary}
+	if meta.Summary == nil {
+		meta.Summary = summarize(c)
+	}
 	dst = meta.Append(dst)
-	dst = appendSection(dst, c.columns(), compress)
-	dst = appendSection(dst, c.payload, compress)
+	dst = append(dst, c.sections...)
+	if c.sections == nil {
+		dst = appendSection(dst, c.columns(), min(compression, Zstd))
+		dst = appendSection(dst, c.payload, compression)
+	}
 	dst = appendKept(dst, c.rows)
 	le.PutUint32(dst[start+sizeAt:], uint32(len(dst)-start))
 	return dst
@@ -156,18 +161,28 @@ type Decoder struct {
 func (d *Decoder) Decode(encoded []byte, detail Detail) (*Chunk, error) {
 	r := contentOf(encoded)
 	meta := ReadMeta(r)
-	columns := readSection(r)
-	payload := readSection(r)
+	columns, payload, _ := readSections(r)
 	if r.Failed() || int64(columns.size+payload.size) > meta.Bytes { // the columns of an entry are smaller than its overhead
 		return nil, ErrCorrupt
 	}
-	var err error
+	c, err := d.decodeSections(&meta, columns, payload, detail)
+	if err != nil {
+		return nil, err
+	}
+	if !c.readKept(r) || !c.matchesStats() {
+		return nil, ErrCorrupt
+	}
+	return c, nil
+}
+
+// decodeSections returns a chunk whose entries lack their Kept.
+func (d *Decoder) decodeSections(meta *Meta, columns, payload section, detail Detail) (_ *Chunk, err error) {
 	if d.columns, err = columns.decompress(d.columns); err != nil {
 		return nil, err
 	}
-	d.rows = rowsOf(&meta, d.rows)
+	d.rows = rowsOf(meta, d.rows)
 	c := &Chunk{Stats: meta.Stats, Marker: meta.Marker, rows: d.rows}
-	if !c.readColumns(varint.NewReader(d.columns), int64(payload.size)) || !c.readKept(r) || !c.matchesStats() {
+	if !c.readColumns(varint.NewReader(d.columns), int64(payload.size)) {
 		return nil, ErrCorrupt
 	}
 	if detail == Entries {
@@ -177,6 +192,14 @@ func (d *Decoder) Decode(encoded []byte, detail Detail) (*Chunk, error) {
 		c.payload = d.payload
 	}
 	return c, nil
+}
+
+// readSections also returns the bytes of both sections.
+func readSections(r *varint.Reader) (columns, payload section, both []byte) {
+	start := *r
+	columns = readSection(r)
+	payload = readSection(r)
+	return columns, payload, start.Next(start.Len() - r.Len())
 }
 
 func contentOf(encoded []byte) *varint.Reader {
@@ -250,12 +273,7 @@ func (c *Chunk) readKept(r *varint.Reader) bool {
 
 // matchesStats reports whether the rows are from one block, and agree with the Stats.
 func (c *Chunk) matchesStats() bool {
-	var totals Totals
-	maxKept := int64(math.MinInt64)
-	for i := range c.rows {
-		totals = totals.Plus(c.TotalsOf(i))
-		maxKept = max(maxKept, c.rows[i].kept)
-	}
+	totals, maxKept := c.measure()
 	n := len(c.rows)
 	oneBlock := n == 0 || geo.BlockOf(c.rows[0].offset) == geo.BlockOf(c.rows[n-1].offset)
 	return oneBlock && totals == c.Totals && maxKept == c.MaxKept

@@ -15,6 +15,7 @@ import (
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/internal/sys"
 )
@@ -117,6 +118,19 @@ func (r *Reader) BypassCache() { r.batch.Uncached = true }
 // ErrReader or jsapi.ErrClosed, open a new Reader after the last entry received.
 func (r *Reader) Next(ctx context.Context) ([]entry.Entry, error) { return r.read(ctx, true) }
 
+// NextChunks is like Next for a caller that reads each entry once. It also returns the stored chunks that the entries include whole,
+// if it has read this broker's copy. With storedOnly, it waits until that copy has the entries in a stored chunk.
+func (r *Reader) NextChunks(ctx context.Context, storedOnly bool) ([]entry.Entry, []chunk.Packed, error) {
+	r.batch.Sequential = true
+	r.batch.StoredOnly = storedOnly
+	entries, err := r.read(ctx, true)
+	r.batch.StoredOnly = false
+	if err != nil {
+		return nil, nil, err
+	}
+	return entries, slices.DeleteFunc(r.batch.Chunks, func(c chunk.Packed) bool { return c.Offsets.Last >= r.next }), nil
+}
+
 // NextStored is like Next, but returns no entries instead of waiting for some to be written.
 func (r *Reader) NextStored(ctx context.Context) ([]entry.Entry, error) {
 	if ctx.Err() != nil {
@@ -213,6 +227,7 @@ func (r *Reader) localClosed() error {
 func (r *Reader) inDoubt(b *part.Batch) bool { return r.log.Store.Clustered() && len(b.Holes) > 0 }
 
 func (r *Reader) readLeader(ctx context.Context, wait bool) ([]entry.Entry, error) {
+	r.batch.Reset() // its chunks are not those of the reply
 	reply, err := r.leader.read(ctx, r.next, wait)
 	if err != nil {
 		return nil, err

@@ -12,8 +12,10 @@ import (
 
 	"geomq/broker/log/logdef"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/store/commitlog"
 	"geomq/broker/store/engine"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 )
 
@@ -34,6 +36,7 @@ type Appender struct {
 	store     *Store
 	id        geo.CommitLog
 	through   geo.Offset // the last offset that may be written
+	verbatim  bool       // the log can store chunks as they arrive
 	onApplied func(geo.Offset)
 	applied   atomic.Uint64
 	// running ends with the error that has stopped the Appender.
@@ -56,7 +59,8 @@ func (s *Store) Appender(ctx context.Context, id geo.CommitLog, cfg AppenderConf
 	if err != nil {
 		return nil, fmt.Errorf("append to %s: %w", id, err)
 	}
-	a := &Appender{store: s, id: id, onApplied: cfg.OnApplied}
+	settings := s.partConfig(id, &info.Config)
+	a := &Appender{store: s, id: id, verbatim: settings.Replica && !settings.Raw, onApplied: cfg.OnApplied}
 	if a.through, err = logdef.WritableThrough(&info.Config, cfg.Last); err != nil {
 		return nil, fmt.Errorf("append to %s: %w", id, err)
 	}
@@ -95,8 +99,47 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 	return nil
 }
 
-// stamp returns the entries for one request, with the times at which they count as stored. Those are the times of their source, so
-// that retention and start times agree between regions. They never decrease, and are not in the future.
+// AppendChunks is like Append for the entries of consecutive chunks, whose Kept is their Time plus skew. A replica stores their
+// compressed bytes. An origin needs their message IDs, so it decodes them.
+func (a *Appender) AppendChunks(ctx context.Context, chunks []chunk.Packed, skew time.Duration) error {
+	if !a.verbatim {
+		return a.appendDecoded(ctx, chunks, skew)
+	}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	now := time.Now().UnixNano()
+	last := a.Applied()
+	var export []byte
+	var decoder chunk.Decoder
+	for _, packed := range chunks {
+		if packed.Offsets.First != last+1 {
+			return &SequenceError{Stream: a.id.Stream(), Want: last + 1, Got: packed.Offsets.First}
+		}
+		c, err := decoder.Unpack(packed, chunk.Subjects)
+		if err != nil {
+			return fmt.Errorf("append offsets %s to %s: %w", packed.Offsets, a.id, err)
+		}
+		c.Stamp(func(time int64) int64 { return a.nextKept(time+int64(skew), now) })
+		export = commitlog.AppendExport(export, c, chunk.Zstd)
+		last = packed.Offsets.Last
+	}
+	return a.write(ctx, engine.Request{Chunks: export}, last)
+}
+
+func (a *Appender) appendDecoded(ctx context.Context, chunks []chunk.Packed, skew time.Duration) error {
+	var entries []entry.Entry
+	for _, packed := range chunks {
+		c, err := new(chunk.Decoder).Unpack(packed, chunk.Entries)
+		if err != nil {
+			return fmt.Errorf("append offsets %s to %s: %w", packed.Offsets, a.id, err)
+		}
+		c.Stamp(func(time int64) int64 { return time + int64(skew) })
+		entries = c.AppendEntries(entries)
+	}
+	return a.Append(ctx, entries)
+}
+
+// stamp returns the entries for one request, with the times at which they count as stored.
 func (a *Appender) stamp(entries []entry.Entry) []entry.Entry {
 	now := time.Now().UnixNano()
 	a.stamped = a.stamped[:0]
@@ -106,14 +149,20 @@ func (a *Appender) stamp(entries []entry.Entry) []entry.Entry {
 		if size > maxAppendBytes && len(a.stamped) > 0 {
 			break
 		}
-		if e.Kept <= 0 {
-			e.Kept = now
-		}
-		a.kept = max(a.kept, min(e.Kept, now))
-		e.Kept = a.kept
+		e.Kept = a.nextKept(e.Kept, now)
 		a.stamped = append(a.stamped, e)
 	}
 	return a.stamped
+}
+
+// nextKept returns the time at which the next entry counts as stored. That is the time of its source, so that retention and start
+// times agree between regions. The times never decrease, and are not in the future.
+func (a *Appender) nextKept(atSource, now int64) int64 {
+	if atSource <= 0 {
+		atSource = now
+	}
+	a.kept = max(a.kept, min(atSource, now))
+	return a.kept
 }
 
 // Skip turns the offsets after the last entry, up to through, into a hole. It does nothing if there are none. An error stops the

@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -16,13 +17,17 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/log/logdef"
+	"geomq/broker/log/part"
+	"geomq/broker/log/part/parttest"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/engine"
 	"geomq/broker/store/publish"
 	"geomq/broker/store/shard"
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 )
@@ -223,5 +228,44 @@ func TestAppenderAppliesChangedFlushAndCompression(t *testing.T) {
 	have := must.Get(s.read(t.Context(), engine.Query{Part: testLog}))(t)
 	if have.Config.Lazy || !have.Config.Raw {
 		t.Errorf("the replica has the configuration %+v", have.Config)
+	}
+}
+
+func TestReplicaStoresChunksAsTheyArrive(t *testing.T) {
+	t.Parallel()
+	const skew = time.Second
+	entries := sized(time.Now().Add(-48*time.Hour), slices.Repeat([]int{100}, 2*geo.BlockSize)...)
+	builder := chunk.NewBuilder(0, 1<<20)
+	for i := range entries {
+		builder.Add(&entries[i])
+		entries[i].Kept += int64(skew)
+	}
+	var sent []chunk.Packed
+	for _, c := range builder.Complete() {
+		packed, _ := chunk.Pack(chunk.Encode(nil, c, chunk.Zstd))
+		sent = append(sent, packed)
+	}
+	for _, compressed := range []bool{true, false} {
+		s := startAlone(t, func(cfg *Config) { cfg.Compressed = func(geo.CommitLog) bool { return compressed } })
+		must.NoError(t, s.Create(t.Context(), testLog, logdef.OfReplica(logdef.ReplicaConfig{ID: testLog})))
+		appender := must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
+		stale := must.Get(s.Appender(t.Context(), testLog, AppenderConfig{}))(t)
+		if _, refused := errors.AsType[*SequenceError](appender.AppendChunks(t.Context(), sent[1:], skew)); !refused {
+			t.Error("a chunk has skipped offsets")
+		}
+		must.NoError(t, appender.AppendChunks(t.Context(), sent, skew))
+		if _, fenced := errors.AsType[*jsapi.FencedError](stale.AppendChunks(t.Context(), sent, skew)); !fenced {
+			t.Error("a second writer was not fenced")
+		}
+
+		local := must.Get(s.Open(testLog))(t)
+		batch := part.Batch{Sequential: true, StoredOnly: true}
+		testkit.Await(t, time.Minute, func(context.Context) error {
+			must.NoError(t, local.ReadBatch(1, 1<<20, &batch))
+			return parttest.CompareEntries(batch.Entries, entries)
+		})
+		if reflect.DeepEqual(batch.Chunks, sent) != compressed {
+			t.Errorf("compressed: %t, but the replica has %d chunks to send", compressed, len(batch.Chunks))
+		}
 	}
 }

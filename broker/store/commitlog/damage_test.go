@@ -241,7 +241,7 @@ func TestBodyCannotPassAsAChunk(t *testing.T) {
 	forged := chunk.NewBuilder(0, 1000)
 	forged.Add(&entry.Entry{Offset: 1, Subject: []byte("forged")})
 	forged.Cut()
-	encoded := chunk.Encode(nil, forged.Pop(), false)
+	encoded := chunk.Encode(nil, forged.Pop(), chunk.Raw)
 
 	// A producer can know the position of its body, and may have seen the ID of another segment.
 	write := func(body []byte) (*owner, storedChunk) {

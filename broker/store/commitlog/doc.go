@@ -28,7 +28,7 @@
 //
 // # Concurrency
 //
-// One goroutine calls the mutations: Append, Skip, Lose, Delete, Trim, Restore and Import. One goroutine calls Flush, Sync, Release and
+// One goroutine calls the mutations: Append, AppendChunks, Skip, Lose, Delete, Trim, Restore and Import. One goroutine calls Flush, Sync, Release and
 // Rewrite. Everything else is safe for concurrent use. Only Restore, Import, Repair and Close wait for the second goroutine's I/O.
 // The package starts no goroutines, and reads no clock.
 package commitlog

@@ -18,11 +18,9 @@ const maxUnsynced = 16
 // Export returns chunks that cover the retained offsets at the beginning of r. It stops after the chunk with which they reach
 // maxBytes. They have no hidden entries, and markers for damage.
 func (l *Log) Export(r geo.Range, maxBytes int) (data []byte, covered geo.Range, err error) {
-	compress := !l.config.Load().Raw
-	seal := func(start int) { chunk.Seal(data[start:], chunk.Location{Segment: exportID, Position: int64(start)}) }
 	covered.First = max(r.First, l.retained().First)
 	covered.Last = covered.First - 1
-	w := walk{log: l, detail: chunk.Entries, uncached: true, verbatim: func(*view) bool { return true }}
+	w := walk{log: l, detail: chunk.Entries, uncached: true, verbatim: func(*view, []byte) bool { return true }}
 	err = w.run(r, func(v *view) bool {
 		switch {
 		case len(data) == 0:
@@ -33,16 +31,14 @@ func (l *Log) Export(r geo.Range, maxBytes int) (data []byte, covered geo.Range,
 		covered.Last = v.Last
 		if v.encoded != nil {
 			data = append(data, v.encoded...)
-			seal(len(data) - len(v.encoded))
+			sealExported(data, len(data)-len(v.encoded))
 			return len(data) < maxBytes
 		}
 		b := chunk.NewBuilder(v.First-1, l.options.chunkBytes())
 		v.copyTo(&b, v.Last)
 		b.Cut()
 		for _, c := range b.Complete() {
-			start := len(data)
-			data = chunk.Encode(data, c, compress)
-			seal(start)
+			data = AppendExport(data, c, l.compression())
 		}
 		return len(data) < maxBytes
 	})
@@ -52,30 +48,38 @@ func (l *Log) Export(r geo.Range, maxBytes int) (data []byte, covered geo.Range,
 	return data, covered, nil
 }
 
-// Import appends the offsets of an export that follow Last, and writes them. If the export is invalid, or begins after them, it
-// changes nothing, and returns chunk.ErrCorrupt or ErrGap.
-func (l *Log) Import(data []byte) error {
-	chunks, err := decodeExport(data)
-	if err != nil || len(chunks) == 0 {
-		return l.wrap("import into", err)
-	}
-	if first, last := chunks[0].Covers.First, l.Last(); first > last+1 {
-		return l.wrap("import into", fmt.Errorf("%w: offset %d does not follow %d", ErrGap, first, last))
-	}
-	l.writeMu.Lock()
-	defer l.writeMu.Unlock()
-	for _, c := range chunks {
-		if err := l.importChunk(c); err != nil {
-			return l.wrap("import into", err)
-		}
-	}
-	if l.writer.failure == nil && len(l.writer.unsynced) > maxUnsynced {
-		return l.wrap("import into", l.fail(l.syncFiles()))
-	}
-	return l.wrap("import into", l.writer.failure)
+// AppendExport appends a chunk to an export, which it must continue.
+func AppendExport(data []byte, c *chunk.Chunk, compression chunk.Compression) []byte {
+	start := len(data)
+	data = chunk.Encode(data, c, compression)
+	sealExported(data, start)
+	return data
 }
 
-func (l *Log) importChunk(c exported) error {
+func sealExported(data []byte, start int) {
+	chunk.Seal(data[start:], chunk.Location{Segment: exportID, Position: int64(start)})
+}
+
+// AppendChunks is like Append for the offsets of an export that follow Last. Until they are flushed, it keeps data, and as much
+// further memory as it returns. If the export is invalid, or begins after them, it changes nothing, and returns chunk.ErrCorrupt or ErrGap.
+func (l *Log) AppendChunks(data []byte) (memory int, _ error) {
+	chunks, err := loadExport(data)
+	if err != nil || len(chunks) == 0 {
+		return 0, l.wrap("import into", err)
+	}
+	if first, last := chunks[0].Covers.First, l.Last(); first > last+1 {
+		return 0, l.wrap("import into", fmt.Errorf("%w: offset %d does not follow %d", ErrGap, first, last))
+	}
+	for _, c := range chunks {
+		if err := l.appendChunk(c); err != nil {
+			return 0, l.wrap("import into", err)
+		}
+		memory += c.Memory()
+	}
+	return memory, nil
+}
+
+func (l *Log) appendChunk(c *chunk.Chunk) error {
 	last := l.Last()
 	switch {
 	case c.Covers.Last <= last:
@@ -83,38 +87,53 @@ func (l *Log) importChunk(c exported) error {
 	case c.Marker:
 		l.Lose(c.Covers.Last)
 		return nil
-	case c.Covers.First <= last:
-		l.Append(c.appendEntries(nil))
-		l.Skip(c.Covers.Last)
-		return nil
-	}
-	if err := l.flush(true); err != nil {
+	case c.Covers.First <= last: // only the first new chunk can overlap, so an error changes nothing
+		entries, err := appendEntries(nil, c)
+		if err == nil {
+			l.Append(entries)
+			l.Skip(c.Covers.Last)
+		}
 		return err
 	}
+	defer l.appended.Notify()
 	l.mu.Lock()
-	l.tail.Push(c.Chunk)
-	var e entry.Entry
+	defer l.mu.Unlock()
+	l.tail.Push(c)
 	for i := range c.Len() {
-		c.Entry(i, &e)
-		l.countAppended(&e, c.TotalsOf(i))
+		l.countAppended(stamp{c.Offset(i), c.Kept(i)}, c.TotalsOf(i))
 	}
-	l.mu.Unlock()
-	l.appended.Notify()
-	return l.writeChunk(c.Chunk, append([]byte(nil), c.encoded...), false) // sealing must not change the caller's bytes
+	l.distinct = l.distinct.withSubjects(c)
+	return nil
+}
+
+// Import is like AppendChunks followed by Flush. It does not keep data.
+func (l *Log) Import(data []byte) error {
+	if _, err := l.AppendChunks(slices.Clone(data)); err != nil {
+		return err
+	}
+	l.writeMu.Lock()
+	defer l.writeMu.Unlock()
+	err := l.flush(false)
+	if err == nil && len(l.writer.unsynced) > maxUnsynced {
+		err = l.fail(l.syncFiles())
+	}
+	return l.wrap("import into", err)
 }
 
 // Entries returns the entries of an export. If that is invalid, the error is chunk.ErrCorrupt.
 func Entries(data []byte) (entries []entry.Entry, err error) {
-	chunks, err := decodeExport(data)
+	chunks, err := loadExport(data)
 	for _, c := range chunks {
-		entries = c.appendEntries(entries)
+		if entries, err = appendEntries(entries, c); err != nil {
+			return nil, err
+		}
 	}
 	return entries, err
 }
 
 // Covered returns the offsets of an export, which are zero if it is empty. If it is invalid, the error is chunk.ErrCorrupt.
 func Covered(data []byte) (geo.Range, error) {
-	chunks, err := decodeExport(data)
+	chunks, err := loadExport(data)
 	if len(chunks) == 0 {
 		return geo.Range{}, err
 	}
@@ -123,19 +142,14 @@ func Covered(data []byte) (geo.Range, error) {
 
 // HasDamage reports whether an export is invalid, or has a marker.
 func HasDamage(data []byte) bool {
-	chunks, err := decodeExport(data)
-	return err != nil || slices.ContainsFunc(chunks, func(c exported) bool { return c.Marker })
+	chunks, err := loadExport(data)
+	return err != nil || slices.ContainsFunc(chunks, func(c *chunk.Chunk) bool { return c.Marker })
 }
 
-// exported is a chunk of an export.
-type exported struct {
-	*chunk.Chunk
-	encoded []byte
-}
-
-func decodeExport(data []byte) (chunks []exported, err error) {
+// loadExport returns chunks that alias data.
+func loadExport(data []byte) (chunks []*chunk.Chunk, err error) {
 	for position := 0; position < len(data); {
-		c, err := decodeExported(data[position:], chunk.Location{Segment: exportID, Position: int64(position)})
+		c, size, err := loadExported(data[position:], chunk.Location{Segment: exportID, Position: int64(position)})
 		if n := len(chunks); err == nil && n > 0 && c.Covers.First != chunks[n-1].Covers.Last+1 {
 			err = chunk.ErrCorrupt
 		}
@@ -143,29 +157,27 @@ func decodeExport(data []byte) (chunks []exported, err error) {
 			return nil, fmt.Errorf("byte %d of the export: %w", position, err)
 		}
 		chunks = append(chunks, c)
-		position += len(c.encoded)
+		position += size
 	}
 	return chunks, nil
 }
 
-func decodeExported(rest []byte, at chunk.Location) (c exported, err error) {
-	size, err := chunk.Size(rest, at)
+func loadExported(rest []byte, at chunk.Location) (c *chunk.Chunk, size int, err error) {
+	size, err = chunk.Size(rest, at)
 	if err != nil || size > len(rest) {
-		return c, chunk.ErrCorrupt
+		return nil, 0, chunk.ErrCorrupt
 	}
-	c.encoded = rest[:size]
-	if err := chunk.Verify(c.encoded, at); err != nil {
-		return c, err
+	if err := chunk.Verify(rest[:size], at); err != nil {
+		return nil, 0, err
 	}
-	c.Chunk, err = chunk.Decode(c.encoded, chunk.Entries)
-	return c, err
+	c, err = chunk.Load(rest[:size])
+	return c, size, err
 }
 
-func (c exported) appendEntries(entries []entry.Entry) []entry.Entry {
-	var e entry.Entry
-	for i := range c.Len() {
-		c.Entry(i, &e)
-		entries = append(entries, e)
+func appendEntries(entries []entry.Entry, c *chunk.Chunk) ([]entry.Entry, error) {
+	c, err := c.Expand()
+	if err != nil {
+		return nil, err
 	}
-	return entries
+	return c.AppendEntries(entries), nil
 }

@@ -48,7 +48,6 @@ func (l *Log) flush(cut bool) error {
 	}
 	count := len(l.tail.Complete())
 	l.mu.Unlock()
-	compress := !l.config.Load().Raw
 	followed := count > 0 && l.followed.Swap(false)
 
 	var encoded []byte
@@ -56,12 +55,23 @@ func (l *Log) flush(cut bool) error {
 		l.mu.Lock()
 		c := l.tail.Complete()[0]
 		l.mu.Unlock()
-		encoded = chunk.Encode(encoded[:0], c, compress)
-		if err := l.writeChunk(c, encoded, followed); err != nil {
+		compression := l.compression()
+		if cpu := l.options.CPU; compression == chunk.Zstd && !l.isSmall(c.Stats) && cpu != nil && cpu.IsShort() {
+			compression = chunk.Fast
+		}
+		encoded = chunk.Encode(encoded[:0], c, compression)
+		if err := l.writeChunk(c, encoded, followed && c.IsExpanded()); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+func (l *Log) compression() chunk.Compression {
+	if l.config.Load().Raw {
+		return chunk.Raw
+	}
+	return chunk.Zstd
 }
 
 // writeChunk moves the tail's oldest chunk to the newest segment, and if cache is set to the cache. It requires writeMu.
@@ -75,7 +85,7 @@ func (l *Log) writeChunk(c *chunk.Chunk, encoded []byte, cache bool) error {
 	if err != nil {
 		return l.fail(err)
 	}
-	if l.isSmall(c.Stats) && c.Covers.Last%geo.BlockSize != 0 {
+	if l.isFragment(c.Stats) {
 		next.fragments++
 	}
 	if cache {
@@ -94,6 +104,7 @@ func (l *Log) writeChunk(c *chunk.Chunk, encoded []byte, cache bool) error {
 	l.tail.Pop()
 	l.mu.Unlock()
 	l.countMu.Unlock()
+	l.appended.Notify() // for readers of stored chunks
 
 	if n := len(l.segments); isNew && n > 1 {
 		l.writeIndex(l.segments[n-2])
@@ -104,6 +115,11 @@ func (l *Log) writeChunk(c *chunk.Chunk, encoded []byte, cache bool) error {
 // isSmall reports whether a chunk is less than half full.
 func (l *Log) isSmall(c chunk.Stats) bool {
 	return c.Bytes < int64(l.options.chunkBytes()/2) && c.Entries < geo.BlockSize/2
+}
+
+// isFragment reports whether a rewrite could merge a chunk with the next one.
+func (l *Log) isFragment(c chunk.Stats) bool {
+	return l.isSmall(c) && c.Covers.Last%geo.BlockSize != 0
 }
 
 // openNewest returns the segment for the next chunk. That is a new one if the newest is full or has lost its file.

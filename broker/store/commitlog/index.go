@@ -171,11 +171,12 @@ func (l *Log) writeIndex(s *segment) {
 func (l *Log) summarize(x *index) (chunk.Summary, error) {
 	tally := chunk.NewTally(segmentClasses)
 	var decoder chunk.Decoder
+	decode := func(encoded []byte) (*chunk.Chunk, error) { return decoder.Decode(encoded, chunk.Subjects) }
 	for _, ref := range x.refs {
 		if tally.AddSummary(ref.Summary) {
 			continue
 		}
-		c, _, err := l.readChunk(&view{segment: x.segment, layout: x.segment.layout, ref: ref}, chunk.Subjects, &decoder)
+		c, _, err := l.readChunk(&view{segment: x.segment, layout: x.segment.layout, ref: ref}, decode)
 		if err != nil {
 			return nil, err
 		}

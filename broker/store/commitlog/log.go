@@ -22,10 +22,20 @@ type Options struct {
 	FS vfs.FS
 	// Cache may be nil, in which case nothing is cached.
 	Cache *Cache
+	// CPU may be nil, in which case there is always enough.
+	CPU CPU
 	// ChunkBytes is the size of a full chunk before compression, by default 256 KiB.
 	ChunkBytes int
 	// SegmentBytes is the size of a full segment, by default 32 MiB.
 	SegmentBytes int64
+}
+
+// CPU decides when compression gives way to other work. Its methods must not block.
+type CPU interface {
+	// IsShort reports whether the next chunk is to be compressed fast.
+	IsShort() bool
+	// IsSpare reports whether Rewrite may compress such chunks again.
+	IsSpare() bool
 }
 
 func (o *Options) chunkBytes() int     { return cmp.Or(o.ChunkBytes, 256<<10) }
@@ -133,19 +143,19 @@ func (l *Log) Append(entries []entry.Entry) {
 	for i := range entries {
 		e := &entries[i]
 		if e.Offset > l.tail.Last() {
-			l.countAppended(e, l.tail.Add(e))
+			l.countAppended(stamp{e.Offset, e.Kept}, l.tail.Add(e))
+			l.distinct = l.distinct.withSubject(e.Subject)
 		}
 	}
 }
 
 // countAppended requires mu.
-func (l *Log) countAppended(e *entry.Entry, added chunk.Totals) {
-	l.newest = stamp{e.Offset, e.Kept}
+func (l *Log) countAppended(newest stamp, added chunk.Totals) {
+	l.newest = newest
 	if l.live.Entries == 0 && !l.stale {
 		l.oldest = l.newest
 	}
 	l.live = l.live.Plus(added)
-	l.distinct = l.distinct.withSubject(e.Subject)
 }
 
 // Skip extends the log through last with a hole.
@@ -167,6 +177,13 @@ func (l *Log) Lose(last geo.Offset) {
 
 // Last returns the last offset of the extent, or 0 for a new log.
 func (l *Log) Last() geo.Offset { return l.retained().Last }
+
+// lastStored returns the last offset that a chunk in a file covers.
+func (l *Log) lastStored() geo.Offset {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.written
+}
 
 // EndReads makes the readers of NewReader fail, as Close does. It does not wait, and writes in progress continue.
 func (l *Log) EndReads() {

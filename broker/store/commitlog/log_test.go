@@ -12,6 +12,7 @@ import (
 	"testing"
 	"testing/cryptotest"
 
+	"geomq/broker/log/part"
 	"geomq/broker/log/part/parttest"
 	"geomq/broker/store/vfs"
 	"geomq/broker/store/vfs/vfstest"
@@ -423,5 +424,96 @@ func TestSeedDeterminesTheFiles(t *testing.T) {
 	}
 	if first, second := run(), run(); first != second {
 		t.Error("two runs differ")
+	}
+}
+
+type fakeCPU struct{ short bool }
+
+func (c *fakeCPU) IsShort() bool { return c.short }
+func (c *fakeCPU) IsSpare() bool { return !c.short }
+
+func TestChunksAreRecompressedOnceTheCPUIsSpare(t *testing.T) {
+	sizes := map[bool][2]int64{}
+	for _, short := range []bool{false, true} {
+		disk := vfstest.New(1)
+		cpu := &fakeCPU{short}
+		o := newOwner(disk, &Options{FS: disk, CPU: cpu, ChunkBytes: 20_000, SegmentBytes: 1 << 20}, Config{}, 1)
+		for offset := range geo.Offset(2 * geo.BlockSize) {
+			body := fmt.Appendf(nil, `{"order": %d, "state": "created", "currency": "EUR", "amount": %d}`, o.random.Uint32(), o.random.IntN(1000))
+			o.append([]entry.Entry{{Offset: offset + 1, Subject: []byte("a"), Body: body}})
+		}
+		must(t, o.checkpoint())
+		if rewrites := o.maintain(t); rewrites > 0 {
+			t.Errorf("short of CPU: %t, but %d rewrites", short, rewrites)
+		}
+		must(t, o.restart())
+		must(t, o.check())
+		atFirst := o.diskBytes()
+		cpu.short = false
+		o.maintain(t)
+		must(t, o.check())
+		sizes[short] = [2]int64{atFirst, o.diskBytes()}
+	}
+	if usual := sizes[false][0]; sizes[true][0] < usual*5/4 || sizes[true][1] != usual {
+		t.Errorf("the log takes %d bytes, but after a shortage %d and then %d", usual, sizes[true][0], sizes[true][1])
+	}
+}
+
+// A link's chunks are in memory without their bodies until they are flushed.
+func TestAppendedChunksAreReadableBeforeAndAfterTheFlush(t *testing.T) {
+	source := newSmall(t, Config{})
+	source.append(source.newEntries(200))
+	must(t, source.checkpoint())
+	export, _, err := source.Export(source.retained(), 1<<20)
+	must(t, err)
+
+	o, files := newObserved(t, Config{})
+	o.model = source.model
+	_, err = o.AppendChunks(export)
+	must(t, err)
+	if o.diskBytes() > 0 || files.reads.Load() > 0 {
+		t.Error("AppendChunks has used the disk, for which the shard's loop would wait")
+	}
+	must(t, o.check())
+	must(t, o.Flush())
+	must(t, o.check())
+}
+
+func TestSequentialReadReturnsStoredChunks(t *testing.T) {
+	disk := vfstest.New(1)
+	l := Open(&Options{FS: disk, Cache: NewCache(1 << 20), ChunkBytes: 1000}, testDir, Config{}, State{})
+	for offset := range geo.Offset(45) { // ten fill a chunk
+		l.Append([]entry.Entry{{Offset: offset + 1, Subject: []byte("a"), Body: make([]byte, 69)}})
+	}
+	must(t, l.Flush())
+	l.Trim(3)
+	l.Delete(geo.Ranges{{First: 25, Last: 25}})
+
+	read := func(batch part.Batch) (chunks geo.Ranges, last geo.Offset) {
+		for reader := l.NewReader(); !batch.End; {
+			must(t, reader.ReadBatch(last+1, 1, &batch))
+			for _, packed := range batch.Chunks {
+				c, err := new(chunk.Decoder).Unpack(packed, chunk.Entries)
+				must(t, err)
+				must(t, parttest.CompareEntries(batch.Entries, c.AppendEntries(nil)))
+				chunks = append(chunks, packed.Offsets)
+			}
+			if n := len(batch.Entries); n > 0 {
+				last = batch.Entries[n-1].Offset
+			}
+		}
+		return chunks, last
+	}
+	whole := geo.Ranges{{First: 11, Last: 20}, {First: 31, Last: 40}}
+	if chunks, last := read(part.Batch{Sequential: true}); !slices.Equal(chunks, whole) || last != 45 {
+		t.Errorf("read the chunks %s, and entries up to %d", chunks, last)
+	}
+	if _, last := read(part.Batch{Sequential: true, StoredOnly: true}); last != 40 {
+		t.Errorf("the stored entries end at %d", last)
+	}
+	for key := range l.options.Cache.items {
+		if key.detail == chunk.Entries { // counting hidden entries caches subjects
+			t.Errorf("the chunk at byte %d is cached", key.position)
+		}
 	}
 }

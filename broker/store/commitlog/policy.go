@@ -11,6 +11,8 @@ const (
 	minFragments = 16
 	// bytesPerFragment is how much may be copied to merge one small chunk. Each wastes an eighth of that, in lost compression.
 	bytesPerFragment = 4096
+	// A segment is recompressed once one in bytesPerFastByte of its bytes is in a fast chunk.
+	bytesPerFastByte = 8
 )
 
 // Rewrite does one rewrite that saves space or speeds up reads, and reports whether there was one to do. If erase is set, a single
@@ -68,7 +70,8 @@ func (l *Log) chooseRewrite(erase bool) (old []*segment, unindexed *segment) {
 			return small, nil
 		}
 		isFragmented := s.fragments >= minFragments && s.fragments*bytesPerFragment >= s.size
-		if isFragmented || l.isMostlyHidden(s) {
+		isFast := s.fastBytes*bytesPerFastByte >= s.size
+		if isFragmented || (isFast && l.hasSpareCPU()) || l.isMostlyHidden(s) {
 			return l.segments[i : i+1], nil
 		}
 	}
@@ -77,6 +80,8 @@ func (l *Log) chooseRewrite(erase bool) (old []*segment, unindexed *segment) {
 	}
 	return nil, unindexed
 }
+
+func (l *Log) hasSpareCPU() bool { return l.options.CPU == nil || l.options.CPU.IsSpare() }
 
 // smallSegments returns the closed segments from number i on that together are at most half full.
 func (l *Log) smallSegments(i int) []*segment {

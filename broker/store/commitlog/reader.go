@@ -22,6 +22,9 @@ type reader struct {
 	header []byte // of an escaped entry
 }
 
+// readMode has the fields of a walk that a Batch selects.
+type readMode struct{ uncached, sequential bool }
+
 // NewReader returns a new handle for reading. The bytes of its entries must not be modified.
 func (l *Log) NewReader() part.Store { return &reader{log: l, walk: walk{log: l}} }
 
@@ -49,21 +52,26 @@ func (r *reader) Subjects(offsets geo.Range, yield func(geo.Offset, string) bool
 
 func (r *reader) ReadBatch(from geo.Offset, maxBytes int, b *part.Batch) error {
 	b.Reset()
-	if b.Uncached {
+	mode := readMode{uncached: b.Uncached, sequential: b.Sequential}
+	if mode != (readMode{}) || len(r.walk.decoders) > 0 {
 		r.current = nil
-		r.walk.reuseChunks()
+		r.walk.releaseChunks()
 	}
+	defer func() { b.Chunks = append(b.Chunks, r.walk.packed...) }()
 	rest := geo.Range{First: from, Last: math.MaxInt64}
+	if b.StoredOnly {
+		rest.Last = r.log.lastStored()
+	}
 	size := 0
 	add := func(c *chunk.Chunk, i int) bool {
 		b.Entries = append(b.Entries, entry.Entry{})
 		e := &b.Entries[len(b.Entries)-1]
 		c.Entry(i, e)
 		size += e.Size()
-		return size < maxBytes
+		return size < maxBytes || (b.Sequential && i < c.Len()-1)
 	}
 	for size < maxBytes {
-		hole, err := r.read(rest, chunk.Entries, b.Uncached, add)
+		hole, err := r.read(rest, chunk.Entries, mode, add)
 		if err != nil {
 			return err
 		}
@@ -83,7 +91,7 @@ func (r *reader) ReadBatch(from geo.Offset, maxBytes int, b *part.Batch) error {
 
 // readToHole is like read, but returns the entire hole as an error.
 func (r *reader) readToHole(offsets geo.Range, detail chunk.Detail, yield func(*chunk.Chunk, int) bool) error {
-	hole, err := r.read(offsets, detail, false, yield)
+	hole, err := r.read(offsets, detail, readMode{}, yield)
 	if err != nil || hole.Offsets.First == 0 {
 		return err
 	}
@@ -94,9 +102,9 @@ func (r *reader) readToHole(offsets geo.Range, detail chunk.Detail, yield func(*
 }
 
 // read yields entries up to the first hole. It returns the part of that hole that is in one chunk, or the zero value.
-func (r *reader) read(rest geo.Range, detail chunk.Detail, uncached bool, yield func(*chunk.Chunk, int) bool) (part.HoleError, error) {
+func (r *reader) read(rest geo.Range, detail chunk.Detail, mode readMode, yield func(*chunk.Chunk, int) bool) (part.HoleError, error) {
 	for rest.Len() > 0 {
-		v, err := r.viewAt(rest, detail, uncached)
+		v, err := r.viewAt(rest, detail, mode)
 		if v == nil {
 			return part.HoleError{}, r.log.wrap("read", err)
 		}
@@ -142,7 +150,7 @@ func classify(v *view, hole part.HoleError) part.HoleError {
 }
 
 // viewAt returns a view of the chunk with the first retained offset of rest, or nil.
-func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, uncached bool) (*view, error) {
+func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, mode readMode) (*view, error) {
 	if sys.IsClosed(r.log.unreadable) {
 		return nil, part.ErrClosed
 	}
@@ -151,12 +159,13 @@ func (r *reader) viewAt(rest geo.Range, detail chunk.Detail, uncached bool) (*vi
 	}
 	r.current = nil
 	r.walk.detail = detail
-	r.walk.uncached = uncached
+	r.walk.uncached = mode.uncached
+	r.walk.sequential = mode.sequential
 	v, _, err := r.walk.step(geo.Range{First: rest.First, Last: math.MaxInt64})
 	if v == nil || v.First > rest.Last {
 		return nil, err
 	}
-	if !v.closed && !uncached {
+	if !v.closed && r.walk.cachesChunks() {
 		r.log.followed.Store(true)
 	}
 	r.current = v

@@ -26,15 +26,18 @@ func (l *Log) Restore(entries []entry.Entry) error {
 // Repair replaces the damaged offsets that an export covers with its entries and holes. It rewrites their segments before it
 // returns. After an error, some of them may have been replaced.
 func (l *Log) Repair(data []byte) error {
-	chunks, err := decodeExport(data)
+	chunks, err := loadExport(data)
 	if err != nil {
 		return l.wrap("repair", err)
 	}
 	var p patch
 	for _, c := range chunks {
-		if !c.Marker {
-			p.offsets = append(p.offsets, c.Covers)
-			p.entries = c.appendEntries(p.entries)
+		if c.Marker {
+			continue
+		}
+		p.offsets = append(p.offsets, c.Covers)
+		if p.entries, err = appendEntries(p.entries, c); err != nil {
+			return l.wrap("repair", err)
 		}
 	}
 	p.offsets = geo.Union(p.offsets)

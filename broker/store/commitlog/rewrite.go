@@ -15,10 +15,9 @@ import (
 // It syncs the new files itself, so that a failure costs only the rewrite. Their names become durable in the next Sync, and until the
 // Release after that, a start uses the old files.
 type rewriter struct {
-	log      *Log
-	patch    patch
-	compress bool
-	builder  chunk.Builder
+	log     *Log
+	patch   patch
+	builder chunk.Builder
 	// generation is that of the log before the copy.
 	generation uint64
 
@@ -43,7 +42,7 @@ func (l *Log) rewrite(old []*segment, p patch) error {
 	if r.Len() == 0 {
 		return nil
 	}
-	w := &rewriter{log: l, patch: p, compress: !l.config.Load().Raw, builder: chunk.NewBuilder(r.First-1, l.options.chunkBytes())}
+	w := &rewriter{log: l, patch: p, builder: chunk.NewBuilder(r.First-1, l.options.chunkBytes())}
 	err := l.createDir()
 	if err == nil {
 		err = w.copy(r)
@@ -83,7 +82,10 @@ func (w *rewriter) copy(r geo.Range) error {
 
 	var failure error
 	source := walk{log: l, detail: chunk.Entries, uncached: true}
-	source.verbatim = func(v *view) bool { return !l.isSmall(v.stats) && !overlaps(w.patch.offsets, v.Range) }
+	recompress := l.hasSpareCPU()
+	source.verbatim = func(v *view, encoded []byte) bool {
+		return !l.isSmall(v.stats) && !overlaps(w.patch.offsets, v.Range) && !(recompress && chunk.IsFast(encoded))
+	}
 	err := source.run(r, func(v *view) bool {
 		if isMediumError(v.damage) && !slices.Contains(failedBefore, v.segment) {
 			failure = v.damage
@@ -149,7 +151,7 @@ func (v *view) copyTo(b *chunk.Builder, last geo.Offset) {
 // drain writes the builder's complete chunks.
 func (w *rewriter) drain() error {
 	for c := w.builder.Pop(); c != nil; c = w.builder.Pop() {
-		w.buffer = chunk.Encode(w.buffer[:0], c, w.compress)
+		w.buffer = chunk.Encode(w.buffer[:0], c, w.log.compression())
 		if err := w.write(c, w.buffer); err != nil {
 			return err
 		}

@@ -35,6 +35,8 @@ type layout struct {
 	chunks int64
 	// fragments is the number of chunks that a rewrite could merge with the next one.
 	fragments int64
+	// fastBytes is the size of the chunks that a rewrite could compress better.
+	fastBytes int64
 	chunk.Stats
 	distinct sketch
 }
@@ -107,6 +109,9 @@ func (f segmentFile) write(c *chunk.Chunk, encoded []byte) (layout, error) {
 	}
 	next.size += int64(len(encoded))
 	next.chunks++
+	if chunk.IsFast(encoded) {
+		next.fastBytes += int64(len(encoded))
+	}
 	next.Extend(c.Stats)
 	next.distinct = next.distinct.withSubjects(c)
 	return next, nil

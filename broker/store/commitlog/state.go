@@ -15,7 +15,8 @@ import (
 //
 //	version | first offset - 1 | last offset | hidden | damaged | oldest and newest entry: offset, Kept | segments
 //	segments: their number | the offset before the first one | each segment
-//	segment:  ID | size | chunks | fragments | covered offsets | entries | bytes | MaxKept | live entries | live bytes | stale | sketch
+//	segment:  ID | size | chunks | fragments | fast bytes | covered offsets | entries | bytes | MaxKept | live entries | live bytes |
+//	          stale | sketch
 type State struct {
 	trimmed, last  geo.Offset
 	hidden         offsetSet
@@ -24,7 +25,7 @@ type State struct {
 	segments       []segmentState
 }
 
-const stateVersion = 1
+const stateVersion = 2
 
 // AppendBinary implements encoding.BinaryAppender. It never fails.
 func (s State) AppendBinary(b []byte) ([]byte, error) {
@@ -76,7 +77,7 @@ func (s *State) UnmarshalBinary(data []byte) error {
 }
 
 func (s *segmentState) append(b []byte) []byte {
-	b = appendUints(b, s.id, uint64(s.size), uint64(s.chunks), uint64(s.fragments))
+	b = appendUints(b, s.id, uint64(s.size), uint64(s.chunks), uint64(s.fragments), uint64(s.fastBytes))
 	b = appendUints(b, s.Covers.Len(), uint64(s.Entries), uint64(s.Bytes))
 	b = binary.AppendVarint(b, s.MaxKept)
 	b = binary.AppendVarint(b, s.live.Entries)
@@ -93,6 +94,7 @@ func readSegmentState(r *varint.Reader, previous geo.Offset) (s segmentState) {
 	s.size = r.UpTo(math.MaxInt64)
 	s.chunks = r.UpTo(maxChunks)
 	s.fragments = r.UpTo(s.chunks)
+	s.fastBytes = r.UpTo(s.size)
 	s.Covers = geo.Range{First: previous + 1, Last: r.Offset(previous)}
 	s.Totals = chunk.Totals{Entries: r.UpTo(int64(s.Covers.Len())), Bytes: r.UpTo(math.MaxInt64)}
 	s.MaxKept = r.Int()

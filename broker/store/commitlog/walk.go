@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"slices"
+	"sync"
 
 	"geomq/broker/store/vfs"
 	"geomq/geo"
@@ -17,45 +18,51 @@ type walk struct {
 	backward bool
 	// detail is what is loaded of each chunk that has visible entries. If it is 0, no chunk is read, and recorded damage is trusted.
 	detail chunk.Detail
-	// uncached makes the walk read every chunk from its file, and add nothing to the cache. The chunk is then valid only until
-	// reuseChunks is called, which run does after each visit.
-	uncached bool
+	// uncached makes the walk read every chunk from its file, and add nothing to the cache. sequential does the same, except that it
+	// caches indexes. With either, a chunk is valid only until releaseChunks is called, which run does after each visit.
+	uncached, sequential bool
 	// skip, if it is set, is offered each segment and each chunk without recorded damage. It reports whether it has dealt with the
 	// view, which is then not visited. A segment's view has its summary only if summaries is set.
 	skip      func(*view) bool
 	summaries bool
 	// verbatim, if it is set, selects the whole chunks of which the encoded bytes and the subjects are loaded instead.
-	verbatim func(*view) bool
+	verbatim func(v *view, encoded []byte) bool
 
 	offered *segment // the last one that skip has declined
 	index   *index   // the last one used
-	// decoders has the memory of an uncached walk's chunks. The first inUse have chunks that are still valid.
+	// decoders have the memory of the chunks that are not cached, and packed has those that a sequential walk has read whole.
 	decoders []*chunk.Decoder
-	inUse    int
+	packed   []chunk.Packed
 }
 
-// maxDecoders limits the chunks whose memory a walk keeps.
-const maxDecoders = 8
+// spareDecoders keeps scans from keeping the collector busy.
+var spareDecoders = sync.Pool{New: func() any { return new(chunk.Decoder) }}
 
-// reuseChunks lets the next chunks of an uncached walk replace the earlier ones. A scan would otherwise keep the collector busy.
-func (w *walk) reuseChunks() { w.inUse = 0 }
+func (w *walk) cachesChunks() bool { return !w.uncached && !w.sequential }
 
 func (w *walk) nextDecoder() *chunk.Decoder {
-	if !w.uncached || w.inUse == maxDecoders {
+	if w.cachesChunks() {
 		return new(chunk.Decoder)
 	}
-	if w.inUse == len(w.decoders) {
-		w.decoders = append(w.decoders, new(chunk.Decoder))
+	decoder := spareDecoders.Get().(*chunk.Decoder)
+	w.decoders = append(w.decoders, decoder)
+	return decoder
+}
+
+// releaseChunks frees the memory of the chunks that the walk has read, and has not cached.
+func (w *walk) releaseChunks() {
+	for _, decoder := range w.decoders {
+		spareDecoders.Put(decoder)
 	}
-	w.inUse++
-	return w.decoders[w.inUse-1]
+	w.decoders = nil
+	w.packed = nil
 }
 
 // run calls visit with views of consecutive offsets of r, until it returns false. It passes the offsets outside the extent.
 func (w *walk) run(r geo.Range, visit func(*view) bool) error {
 	r.Last = min(r.Last, w.log.Last())
 	for {
-		w.reuseChunks()
+		w.releaseChunks()
 		v, skipped, err := w.step(r)
 		if v == nil {
 			return err
@@ -91,7 +98,11 @@ func (w *walk) step(r geo.Range) (v *view, skipped bool, err error) {
 // resolve narrows a view to a chunk and loads that, unless it is skipped before.
 func (w *walk) resolve(v *view) (skipped bool, err error) {
 	if v.isChunk() {
-		return w.offer(v), nil
+		skipped = w.offer(v)
+		if !skipped && w.detail == chunk.Entries && v.damage == nil {
+			v.chunk, v.damage = v.chunk.Expand()
+		}
+		return skipped, nil
 	}
 	if w.offered != v.segment {
 		if w.summaries && !v.suspect {
@@ -128,7 +139,7 @@ func (w *walk) load(v *view) error {
 		return nil
 	case v.ref.damage != nil:
 		return w.rescan(v)
-	case v.suspect, w.uncached:
+	case v.suspect, !w.cachesChunks():
 		return w.read(v)
 	}
 	for detail := chunk.Entries; detail >= w.detail; detail-- {
@@ -146,11 +157,14 @@ func (w *walk) load(v *view) error {
 // read loads a chunk from its file, or finds it damaged.
 func (w *walk) read(v *view) error {
 	detail := w.detail
-	verbatim := v.whole && w.verbatim != nil && w.verbatim(v)
-	if verbatim {
-		detail = chunk.Subjects
-	}
-	c, encoded, err := w.log.readChunk(v, detail, w.nextDecoder())
+	verbatim := false
+	c, encoded, err := w.log.readChunk(v, func(encoded []byte) (*chunk.Chunk, error) {
+		verbatim = v.whole && w.verbatim != nil && w.verbatim(v, encoded)
+		if verbatim {
+			detail = chunk.Subjects
+		}
+		return w.nextDecoder().Decode(encoded, detail)
+	})
 	if isDamage(err) {
 		v.damage = err
 		return nil
@@ -165,8 +179,13 @@ func (w *walk) read(v *view) error {
 	if v.suspect {
 		w.log.clearDamage(v.segment, c.Covers)
 	}
-	if !w.uncached {
+	if w.cachesChunks() {
 		w.log.options.Cache.put(cacheKey{v.segment, v.ref.position, detail}, c, c.Memory())
+	}
+	if w.sequential && v.whole && !w.log.isFragment(c.Stats) && !w.log.config.Load().Raw {
+		if packed, ok := chunk.Pack(encoded); ok {
+			w.packed = append(w.packed, packed)
+		}
 	}
 	return nil
 }
@@ -191,14 +210,14 @@ func (w *walk) rescan(v *view) error {
 }
 
 // readChunk reads, verifies and decodes the chunk of a view. If the error is damage, it has been recorded.
-func (l *Log) readChunk(v *view, detail chunk.Detail, decoder *chunk.Decoder) (c *chunk.Chunk, encoded []byte, err error) {
+func (l *Log) readChunk(v *view, decode func([]byte) (*chunk.Chunk, error)) (c *chunk.Chunk, encoded []byte, err error) {
 	encoded = make([]byte, v.ref.size)
 	err = l.readSegment(v.segment, v.layout.id, func(file vfs.File) error { return readFull(file, encoded, v.ref.position) })
 	if err == nil {
 		err = chunk.Verify(encoded, chunk.Location{Segment: v.layout.id, Position: v.ref.position})
 	}
 	if err == nil {
-		c, err = decoder.Decode(encoded, detail)
+		c, err = decode(encoded)
 	}
 	if err == nil && c.Stats != v.ref.Stats {
 		err = chunk.ErrCorrupt

@@ -8,6 +8,7 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"geomq/broker/store/commitlog"
 	"geomq/broker/store/shard"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -25,7 +26,7 @@ const (
 type Request struct {
 	Part geo.CommitLog
 
-	// IfNext is the offset after the part's last one. Append requires it.
+	// IfNext is the offset after the part's last one. Append and Chunks require it.
 	IfNext geo.Offset `json:",omitzero"`
 	// IfMetadata has the values of some keys, with "" for a key that must be absent.
 	IfMetadata map[string]string `json:",omitzero"`
@@ -42,6 +43,9 @@ type Request struct {
 	Config   *shard.Config     `json:",omitzero"`
 	Metadata map[string]string `json:",omitzero"`
 	Created  time.Time         `json:",omitzero"`
+	// Chunks is an export of package commitlog that begins at IfNext. A request with it has no Append.
+	Chunks  []byte    `json:",omitzero"`
+	covered geo.Range // by Chunks, once they are validated
 	// Append and Restore have entries with ascending offsets.
 	Append  []entry.Entry `json:",omitzero"`
 	Delete  geo.Ranges    `json:",omitzero"`
@@ -107,7 +111,10 @@ func (r *Request) validate() error {
 
 // validateChanges returns ErrInvalid for whatever the Writer or the state machine would not accept.
 func (r *Request) validateChanges() error {
-	size := len(r.Cursors) + 16*len(r.Delete)
+	if err := r.validateChunks(); err != nil {
+		return err
+	}
+	size := len(r.Chunks) + len(r.Cursors) + 16*len(r.Delete)
 	for _, entries := range [][]entry.Entry{r.Append, r.Restore} {
 		previous := geo.Offset(0)
 		for i := range entries {
@@ -140,6 +147,18 @@ func (r *Request) validateChanges() error {
 	case r.Config != nil && (r.Config.History < 0 || r.Config.DedupeWindow < 0):
 		return fmt.Errorf("%w: the history or the duplicate window is negative", ErrInvalid)
 	}
+	return nil
+}
+
+func (r *Request) validateChunks() error {
+	if len(r.Chunks) == 0 || r.covered != (geo.Range{}) {
+		return nil
+	}
+	covered, err := commitlog.Covered(r.Chunks)
+	if err != nil || covered.First != r.IfNext || covered.Last > maxOffset || len(r.Append) > 0 {
+		return fmt.Errorf("%w: the chunks are corrupt, or do not begin at the expected offset", ErrInvalid)
+	}
+	r.covered = covered
 	return nil
 }
 
@@ -176,6 +195,7 @@ func (r *Request) apply(t *shard.Tail) {
 	if !r.Created.IsZero() {
 		t.SetCreated(r.Created)
 	}
+	t.Import(r.Chunks, r.covered)
 	for i := range r.Append {
 		t.Append(&r.Append[i])
 	}

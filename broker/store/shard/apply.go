@@ -121,7 +121,9 @@ func (s *Shard) applyRecord(index uint64, k kind, number uint64, payload []byte)
 			p.ids.log.Trim(through + 1)
 			s.update(func() { p.ids.forget(through) })
 		}
-	case kindSetMove, kindImport, kindImportIDs:
+	case kindImport:
+		return s.applyImport(p, r)
+	case kindSetMove, kindImportIDs:
 		return s.applyMove(p, k, payload)
 	case kindCursorSnapshot:
 		s.update(func() { p.Cursors = [][]byte{bytes.Clone(payload)} })
@@ -239,6 +241,18 @@ func (s *Shard) applyAppend(p *partCopy, r *varint.Reader) error {
 	p.ids.index(ids)
 	p.LastID = bytes.Clone(lastID)
 	return nil
+}
+
+func (s *Shard) applyImport(p *partCopy, r *varint.Reader) error {
+	previous := readOffset(r, 0)
+	if r.Failed() {
+		return errBatch
+	}
+	p.log.Lose(previous)                                            // as in applyAppend
+	memory, err := p.log.AppendChunks(bytes.Clone(r.Next(r.Len()))) // the batch is reused
+	s.backlog += int64(memory)
+	s.flushIfFull(p.log)
+	return err
 }
 
 func (s *Shard) flushIfFull(log *commitlog.Log) {

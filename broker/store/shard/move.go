@@ -46,17 +46,6 @@ func (t *Tail) SetMove(m Move, unclean bool) {
 	t.writer.addJSON(kindSetMove, t.info.Number, moveState{Move: m, Unclean: t.info.Unclean, LastID: t.info.LastID})
 }
 
-// Import appends the offsets from Next on that a valid result of commitlog.Log.Export covers. It must not begin after Next.
-func (t *Tail) Import(export []byte, covered geo.Range) {
-	if covered.First > t.Next() || covered.Last > MaxOffset {
-		panic(fmt.Sprintf("import of the offsets %s into %s, which ends at %d", covered, t.info.ID, t.last))
-	}
-	if covered.Last > t.last {
-		t.writer.add(kindImport, t.info.Number, append(appendOffsets(nil, t.last), export...))
-		t.last = covered.Last
-	}
-}
-
 // ImportIDs adds a result of Shard.RecentIDs. It ignores the IDs that the part has.
 func (t *Tail) ImportIDs(runs []entry.Entry) {
 	if len(runs) == 0 {
@@ -114,16 +103,8 @@ func (s *Shard) Exporter(id geo.CommitLog) (Info, *commitlog.Log) {
 
 // applyMove applies the records that only a move writes.
 func (s *Shard) applyMove(p *partCopy, k kind, payload []byte) error {
-	r := varint.NewReader(payload)
-	switch k {
-	case kindImport:
-		previous := readOffset(r, 0)
-		if r.Failed() {
-			return errBatch
-		}
-		p.log.Lose(previous)                              // as in applyAppend
-		return p.log.Import(bytes.Clone(r.Next(r.Len()))) // its chunks may be cached, and the batch is reused
-	case kindImportIDs:
+	if k == kindImportIDs {
+		r := varint.NewReader(payload)
 		_, runs := readRun(r, nil)
 		if r.Failed() {
 			return errBatch

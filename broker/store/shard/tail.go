@@ -158,6 +158,18 @@ func (t *Tail) Append(e *entry.Entry) {
 	t.queued += pending.size
 }
 
+// Import appends the offsets from Next on that a valid export of package commitlog covers. It must not begin after Next. Unlike
+// Append, it records no message IDs.
+func (t *Tail) Import(export []byte, covered geo.Range) {
+	if covered.First > t.Next() || covered.Last > MaxOffset {
+		panic(fmt.Sprintf("import of the offsets %s into %s, which ends at %d", covered, t.info.ID, t.last))
+	}
+	if covered.Last > t.last {
+		t.writer.addLazy(kindImport, t.info.Number, append(appendOffsets(nil, t.last), export...), t.isLazy())
+		t.last = covered.Last
+	}
+}
+
 // applied forgets the pending entries up to an offset.
 func (t *Tail) applied(last geo.Offset) {
 	for ; t.head < len(t.pending) && t.pending[t.head].offset <= last; t.head++ {

@@ -265,12 +265,22 @@ func (b *broker) place() {
 	}
 }
 
+// busyCPU is short for every other chunk.
+type busyCPU struct{ short bool }
+
+func (c *busyCPU) IsShort() bool {
+	c.short = !c.short
+	return c.short
+}
+
+func (c *busyCPU) IsSpare() bool { return !c.short }
+
 func (b *broker) open() {
 	w := b.world
 	b.hasDir = true
 	options := shard.Options{
 		Dir: shardDir, CheckpointBytes: 8 << 10, MinFree: minFree, Log: slog.New(recorder{b}),
-		Logs: commitlog.Options{FS: b.disk, Cache: commitlog.NewCache(16 << 10), ChunkBytes: 600, SegmentBytes: 2 << 10},
+		Logs: commitlog.Options{FS: b.disk, Cache: commitlog.NewCache(16 << 10), CPU: new(busyCPU), ChunkBytes: 600, SegmentBytes: 2 << 10},
 	}
 	if w.placement == nil {
 		solo, err := shard.OpenSolo(options)

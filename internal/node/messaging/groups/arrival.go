@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/node/service/logs"
@@ -160,6 +161,12 @@ func (l arrivingLog) Append(ctx context.Context, last geo.Offset, applied func(g
 type arrivingAppender struct {
 	mirror.Appender
 	log *groupLog
+}
+
+// AppendChunks implements mirror.Appender.
+func (a arrivingAppender) AppendChunks(ctx context.Context, chunks []chunk.Packed, skew time.Duration) error {
+	a.log.arriving(ctx)
+	return a.Appender.AppendChunks(ctx, chunks, skew)
 }
 
 // Append implements mirror.Appender.

@@ -37,6 +37,8 @@ func (s Stored) Checked() Stored {
 	return s
 }
 
+var _ mirror.ChunkReader = (*logreader.Reader)(nil)
+
 // Read implements mirror.HeldLog.
 func (s Stored) Read(ctx context.Context, from geo.Offset) (mirror.Reader, error) {
 	return s.OpenReader(ctx, from, s.Store.Window)
