@@ -171,6 +171,9 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 	case Apply:
 		s.frameAt = time.Now()
 		s.link.stats.frames.Add(1)
+		if a.Frame.Codec == storedChunk {
+			s.link.stats.chunks.Add(1)
+		}
 		s.link.stats.raw.Add(uint64(a.Frame.Raw))
 		s.work.put(a)
 	case Leave, Delete, ReleaseWindow:

@@ -128,6 +128,7 @@ type HolderStatus struct {
 type Totals struct {
 	Entries  uint64 // applied
 	Frames   uint64
+	Chunks   uint64 // the frames that were stored chunks
 	Wire     uint64 // bytes received, including frame headers
 	Raw      uint64 // the same before compression
 	Resent   uint64 // entries that the replica already had
@@ -152,7 +153,7 @@ func (s *LinkStatus) Lag() (entries, bytes uint64, ok bool) {
 
 // stats are the counters of a link, safe for concurrent use.
 type stats struct {
-	entries, frames, wire, raw, resent, repeated, seals, sessions, switches atomic.Uint64
+	entries, frames, chunks, wire, raw, resent, repeated, seals, sessions, switches atomic.Uint64
 
 	mu      sync.Mutex
 	refused map[Cause]uint64
@@ -169,7 +170,7 @@ func (s *stats) refuse(cause Cause) {
 
 func (s *stats) totals() Totals {
 	return Totals{
-		Entries: s.entries.Load(), Frames: s.frames.Load(), Wire: s.wire.Load(), Raw: s.raw.Load(),
+		Entries: s.entries.Load(), Frames: s.frames.Load(), Chunks: s.chunks.Load(), Wire: s.wire.Load(), Raw: s.raw.Load(),
 		Resent: s.resent.Load(), Repeated: s.repeated.Load(), Seals: s.seals.Load(), Sessions: s.sessions.Load(),
 		Switches: s.switches.Load(),
 	}

@@ -84,6 +84,7 @@ type Link struct {
 
 	Entries   uint64 `json:"entries"`
 	Frames    uint64 `json:"frames"`
+	Chunks    uint64 `json:"chunks,omitzero"` // the frames that were stored chunks
 	WireBytes uint64 `json:"wire_bytes"`
 	RawBytes  uint64 `json:"raw_bytes"`
 	// Resent counts entries received again at the same offset. Repeated counts entries whose key also appears at

@@ -50,7 +50,7 @@ func describeLink(s mirror.LinkStatus, node string) api.Link {
 		Log: s.Log.Log, Origin: s.Log.Origin, From: s.From, To: s.To, Node: node,
 		State: api.LinkState(s.State), Cause: string(s.Cause), Reason: s.Reason, Since: s.Since, Applied: s.Applied, Head: max(s.Head.Last, s.Applied),
 		Compression: s.Codec.String(), Credit: s.Credit, CreditUsed: s.Used, Window: s.Window,
-		Entries: s.Entries, Frames: s.Frames, WireBytes: s.Wire, RawBytes: s.Raw,
+		Entries: s.Entries, Frames: s.Frames, Chunks: s.Chunks, WireBytes: s.Wire, RawBytes: s.Raw,
 		Resent: s.Resent, Repeated: s.Repeated, Seals: s.Seals, LastHeartbeat: s.HeadAt,
 		NotOrigin: s.Why, Switches: s.Switches, Missing: s.MissingOffsets(),
 	}
