@@ -55,6 +55,7 @@ func (l *Log) apply(p patch, replaceable func(*view) geo.Ranges) error {
 	w := walk{log: l, detail: chunk.Subjects, uncached: true}
 	var next geo.Offset
 	for rest := p.offsets; len(rest) > 0; rest = rest[rest.Search(next):] {
+		w.releaseChunks()
 		v, _, err := w.step(geo.Range{First: max(rest[0].First, next), Last: rest[len(rest)-1].Last})
 		if err != nil {
 			return err
