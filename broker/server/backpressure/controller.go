@@ -164,10 +164,12 @@ const (
 func roleOf(conn private.Conn) role {
 	user, name, socket := conn.Identity()
 	switch {
-	case socket == nil:
+	case conn.IsClosed():
 		return closed
 	case conn.Kind() == server.ROUTER, user == access.Agent, user == access.System:
 		return internal
+	case socket == nil: // only the broker connects within the process
+		return closed
 	case user == access.Link:
 		return link
 	case strings.HasPrefix(name, "geomq RocketMQ") && isLocal(socket):

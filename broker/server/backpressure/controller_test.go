@@ -1,7 +1,9 @@
 package backpressure
 
 import (
+	"bufio"
 	"errors"
+	"fmt"
 	"log/slog"
 	"testing"
 	"time"
@@ -93,5 +95,25 @@ func TestJetStreamConsumerWaitsForMemory(t *testing.T) {
 	for range messages - 1 {
 		_, err = sub.NextMsg(10 * time.Second)
 		must.NoError(t, err)
+	}
+}
+
+// With TLS, a shard's leader receives publishes on a pipe.
+func TestBacklogOfAnInProcessConnectionSlowsProducers(t *testing.T) {
+	c, connect := newController(t, 64<<20)
+	pipe := must.Get(c.cfg.Server().InProcessConn())(t)
+	defer pipe.Close()
+	replies := bufio.NewReader(pipe)
+	must.Get(replies.ReadString('\n'))(t) // INFO
+	must.Get(fmt.Fprintf(pipe, "CONNECT {\"user\": %q, \"verbose\": false}\r\nSUB any 1\r\nPING\r\n", access.Agent))(t)
+	must.Get(replies.ReadString('\n'))(t) // PONG, after which nothing is read
+
+	producer := connect("")
+	for range c.cfg.Budget.Publishes()>>19 + 2 {
+		must.NoError(t, producer.Publish("any", make([]byte, 1<<19)))
+	}
+	must.NoError(t, producer.Flush())
+	if pressed := must.Get(c.sample(time.Now()))(t); !pressed {
+		t.Error("the publishes that wait for the pipe were not counted")
 	}
 }

@@ -102,12 +102,19 @@ func (c Conn) Published() int64 {
 	return atomic.LoadInt64(connReceived.of(c)) - int64(len(server.AckAck))*atomic.LoadInt64(connMessages.of(c))
 }
 
-// Identity returns the user and the name that the client has sent, and its socket, which is nil once it is closed.
+// Identity returns the user and the name that the client has sent, and its socket, which is nil once it is closed, and within the process.
 func (c Conn) Identity() (user, name string, socket *net.TCPConn) {
 	connLock.of(c).Lock()
 	defer connLock.of(c).Unlock()
 	options := connOptions.of(c)
 	return options.Username, options.Name, tcpOf(*connSocket.of(c))
+}
+
+// IsClosed reports whether the connection has ended.
+func (c Conn) IsClosed() bool {
+	connLock.of(c).Lock()
+	defer connLock.of(c).Unlock()
+	return *connSocket.of(c) == nil
 }
 
 // Backlog returns the bytes that wait for the socket, and the bytes of all messages that were ever queued for it.
