@@ -261,8 +261,8 @@ type Link struct {
 	Frame Bytes
 	// Compression is the algorithm requested from the source.
 	Compression Compression
-	// AlwaysZstd is set if the file names zstd explicitly. Otherwise CompressionZstd changes to s2 while a link that catches
-	// up is short of CPU time.
+	// AlwaysZstd is set if the file names zstd explicitly. Otherwise a link with CompressionZstd sends stored chunks
+	// while its path has room.
 	AlwaysZstd bool
 	// HostCongestion keeps the host's TCP congestion control for links, instead of selecting BBR.
 	HostCongestion bool

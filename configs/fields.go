@@ -157,7 +157,7 @@ func (l *Link) fields() section {
 	return section{
 		{"credit", sizeOf(&l.Credit), "", "Bytes that a link may have in flight and in memory, 1MiB to 1GiB. The default shrinks to fit a memory budget, and grows up to 48MiB on high-latency paths."},
 		{"frame", sizeOf(&l.Frame), "", "Uncompressed size of a frame, 64KiB to 256KiB."},
-		{"compression", linkCompression{l}, "zstd", "zstd, s2 or none. If it is not set, a link that is short of CPU time catches up with s2."},
+		{"compression", linkCompression{l}, "zstd", "zstd, s2 or none. If it is not set, a link sends stored chunks while its path has room."},
 		{"host_congestion", optionalFlagOf(&l.HostCongestion), "false", "Keep the host's TCP congestion control for new link connections, instead of selecting BBR."},
 		{"heartbeat", spanOf(&l.Heartbeat), "", "Heartbeat interval of an idle link, 100ms to 10s."},
 		{"via", addressOverridesOf(&l.Via), "none", "REGION: host:port to dial for a region's links instead of its advertised addresses, such as a tunnel."},

@@ -199,6 +199,28 @@ func TestOnlyABusyLinkWaitsForChunks(t *testing.T) {
 	}
 }
 
+func TestRateLimitEndsChunks(t *testing.T) {
+	var inChunks *atomic.Int64
+	inWorld(t, func(w *world) { inChunks = w.useChunks() }, func(w *world) {
+		limiter := new(RateLimiter)
+		w.link.Tune(Tuning{Credit: w.cfg.Credit, Frame: w.cfg.Frame, Codec: Zstd, Adaptive: true, Purse: limiter})
+		burst := func() (sentInChunks int64) {
+			before := inChunks.Load()
+			w.write(4*geo.BlockSize, entryBytes)
+			w.caughtUp()
+			time.Sleep(time.Second)
+			return inChunks.Load() - before
+		}
+		burst()
+		unlimited := burst()
+		limiter.Set(1<<30, 1)
+		burst()
+		if limited := burst(); unlimited == 0 || limited > 0 {
+			t.Errorf("%d entries were sent in chunks without a limit, and %d with one", unlimited, limited)
+		}
+	})
+}
+
 func TestChunksSurviveNetworkFaults(t *testing.T) {
 	for seed := range uint64(3) {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {

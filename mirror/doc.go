@@ -68,7 +68,7 @@
 // 16 fast ones of about 5 MiB. Package shapes compares the levels.
 //
 // With Tuning.Adaptive, a source sends the log's stored chunks instead, while its path has room (chunks.go, path_gauge.go).
-// It still verifies their entries, and so does the sink, whose replica then stores the same bytes. A chunk with holes, or with
+// It still verifies their entries, and so does the sink, whose replica can then store the same bytes. A chunk with holes, or with
 // deleted or trimmed entries, travels as entries. A source of 0.5.0 uses S2 in that situation.
 //
 // # Credit and admission

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// Stored chunks need a fraction of the CPU time of a compression stream, but about a sixth more bytes. A source therefore sends them
+// Stored chunks need a fraction of the CPU time of a compression stream, but more bytes. A source therefore sends them
 // only while the network keeps up. Credit cannot show that, because a busy sink delays it just as a full path does. The sink sends a
 // receipt when frames arrive instead, and a late receipt indicates a queue.
 const (
@@ -58,9 +58,13 @@ func (g *pathGauge) sent(frame byteMark) {
 	defer g.mu.Unlock()
 	if len(g.unreceipted) == maxUnreceipted {
 		g.unreceipted = g.unreceipted[1:]
-		g.room = false
 	}
 	g.unreceipted = append(g.unreceipted, frame)
+	// A sink under a rate limit sends no receipts.
+	oldest := g.unreceipted[0]
+	if frame.bytes-oldest.bytes > 2*receiptInterval && frame.at.Sub(oldest.at) > g.roundTrip+fullAfter {
+		g.room = false
+	}
 }
 
 // received records a receipt.

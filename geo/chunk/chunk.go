@@ -80,7 +80,7 @@ func (c *Chunk) Len() int { return len(c.rows) }
 // Memory returns the number of bytes that c occupies.
 func (c *Chunk) Memory() int {
 	fixed := int(reflect.TypeFor[Chunk]().Size()) + cap(c.rows)*int(reflect.TypeFor[row]().Size())
-	return fixed + cap(c.subjects) + len(c.text) + cap(c.payload)
+	return fixed + cap(c.subjects) + len(c.text) + cap(c.payload) + len(c.sections)
 }
 
 // Search returns the number of the first entry at or after an offset, or Len.

@@ -41,6 +41,11 @@ func (d *Decoder) Unpack(p Packed, detail Detail) (*Chunk, error) {
 	if err != nil {
 		return nil, err
 	}
+	for i := range c.Len() {
+		if c.Subject(i) == "" {
+			return nil, ErrCorrupt
+		}
+	}
 	c.sections = sections
 	c.Stamp(func(time int64) int64 { return time })
 	if c.Bytes > MaxEntryBytes || int64(columns.size+payload.size) > c.Bytes { // Decode would reject its encoding

@@ -79,8 +79,8 @@ func BenchmarkReplicationLatency(b *testing.B) {
 	}
 }
 
-// TestSlowCatchUp bounds the bytes on the wire per event when a replica catches up with zstd. The default would change to s2
-// whenever the CPU is the bottleneck.
+// TestSlowCatchUp bounds the bytes on the wire per event when a replica catches up with zstd. The default would send stored
+// chunks, because the path has room.
 func TestSlowCatchUp(t *testing.T) {
 	const bound = 80.0 // for real and for generated events
 	if perEvent, _ := catchUp(t, func(c *configs.Config) { c.Link.AlwaysZstd = true }); perEvent > bound {

@@ -20,7 +20,7 @@ type Stores interface {
 type Store interface {
 	// Extent describes the stored entries. It is cheap.
 	Extent() Extent
-	// Appended returns a channel that is closed when the next entry is stored. Call it before reading.
+	// Appended returns a channel that is closed when the next entry or chunk is stored. Call it before reading.
 	Appended() <-chan struct{}
 	// Closed returns a channel that is closed when the copy has been removed, or its broker has stopped. Reads then fail.
 	Closed() <-chan struct{}

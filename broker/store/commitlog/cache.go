@@ -22,6 +22,8 @@ type cacheKey struct {
 	// position is that of a chunk, or indexPosition or summaryPosition.
 	position int64
 	detail   chunk.Detail
+	// unexpanded is set instead for a chunk of the tail.
+	unexpanded *chunk.Chunk
 }
 
 const indexPosition, summaryPosition = -1, -2

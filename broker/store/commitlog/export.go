@@ -60,8 +60,8 @@ func sealExported(data []byte, start int) {
 	chunk.Seal(data[start:], chunk.Location{Segment: exportID, Position: int64(start)})
 }
 
-// AppendChunks is like Append for the offsets of an export that follow Last. Until they are flushed, it keeps data, and as much
-// further memory as it returns. If the export is invalid, or begins after them, it changes nothing, and returns chunk.ErrCorrupt or ErrGap.
+// AppendChunks is like Append for the offsets of an export that follow Last. Until they are flushed, they alias data, and take
+// as much memory as it returns. If the export is invalid, or begins after them, it changes nothing, and returns chunk.ErrCorrupt or ErrGap.
 func (l *Log) AppendChunks(data []byte) (memory int, _ error) {
 	chunks, err := loadExport(data)
 	if err != nil || len(chunks) == 0 {

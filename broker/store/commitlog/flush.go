@@ -89,7 +89,7 @@ func (l *Log) writeChunk(c *chunk.Chunk, encoded []byte, cache bool) error {
 		next.fragments++
 	}
 	if cache {
-		l.options.Cache.put(cacheKey{s, s.size, chunk.Entries}, c, c.Memory())
+		l.options.Cache.put(cacheKey{segment: s, position: s.size, detail: chunk.Entries}, c, c.Memory())
 	}
 	isNew := s.chunks == 0
 

@@ -82,7 +82,7 @@ func (w *rewriter) copy(r geo.Range) error {
 
 	var failure error
 	source := walk{log: l, detail: chunk.Entries, uncached: true}
-	recompress := l.hasSpareCPU()
+	recompress := len(w.patch.offsets) == 0 // the caller waits for a patch
 	source.verbatim = func(v *view, encoded []byte) bool {
 		return !l.isSmall(v.stats) && !overlaps(w.patch.offsets, v.Range) && !(recompress && chunk.IsFast(encoded))
 	}

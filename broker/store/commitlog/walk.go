@@ -99,8 +99,8 @@ func (w *walk) step(r geo.Range) (v *view, skipped bool, err error) {
 func (w *walk) resolve(v *view) (skipped bool, err error) {
 	if v.isChunk() {
 		skipped = w.offer(v)
-		if !skipped && w.detail == chunk.Entries && v.damage == nil {
-			v.chunk, v.damage = v.chunk.Expand()
+		if !skipped && w.detail == chunk.Entries && !v.chunk.IsExpanded() {
+			w.expand(v)
 		}
 		return skipped, nil
 	}
@@ -126,6 +126,19 @@ func (w *walk) resolve(v *view) (skipped bool, err error) {
 	return false, w.load(v)
 }
 
+// expand loads the entries of a chunk that has been appended in its encoded form, and is still in the tail.
+func (w *walk) expand(v *view) {
+	key := cacheKey{unexpanded: v.chunk}
+	if c, ok := w.log.options.Cache.get(key).(*chunk.Chunk); ok {
+		v.chunk = c
+		return
+	}
+	v.chunk, v.damage = v.chunk.Expand()
+	if v.damage == nil && w.cachesChunks() {
+		w.log.options.Cache.put(key, v.chunk, v.chunk.Memory())
+	}
+}
+
 func (w *walk) offer(v *view) bool { return w.skip != nil && !v.suspect && w.skip(v) }
 
 func (w *walk) load(v *view) error {
@@ -143,7 +156,7 @@ func (w *walk) load(v *view) error {
 		return w.read(v)
 	}
 	for detail := chunk.Entries; detail >= w.detail; detail-- {
-		if c, ok := w.log.options.Cache.get(cacheKey{v.segment, v.ref.position, detail}).(*chunk.Chunk); ok {
+		if c, ok := w.log.options.Cache.get(cacheKey{segment: v.segment, position: v.ref.position, detail: detail}).(*chunk.Chunk); ok {
 			v.chunk = c
 			return nil
 		}
@@ -180,7 +193,7 @@ func (w *walk) read(v *view) error {
 		w.log.clearDamage(v.segment, c.Covers)
 	}
 	if w.cachesChunks() {
-		w.log.options.Cache.put(cacheKey{v.segment, v.ref.position, detail}, c, c.Memory())
+		w.log.options.Cache.put(cacheKey{segment: v.segment, position: v.ref.position, detail: detail}, c, c.Memory())
 	}
 	if w.sequential && v.whole && !w.log.isFragment(c.Stats) && !w.log.config.Load().Raw {
 		if packed, ok := chunk.Pack(encoded); ok {

@@ -1,30 +1,54 @@
 package engine
 
 import (
+	"math/bits"
 	"runtime/metrics"
-	"sync/atomic"
+	"sync"
 	"time"
 )
 
 // calmTime is how long after a shortage the CPU counts as spare again.
 const calmTime = 5 * time.Second
 
-// cpuGauge implements commitlog.CPU from the process's run queues. The zero value is ready for use.
-type cpuGauge struct{ shortAt atomic.Pointer[time.Time] }
+// cpuGauge implements commitlog.CPU by sampling the process's run queues. It is safe for concurrent use.
+type cpuGauge struct {
+	// isQueued reports whether a goroutine is waiting for a processor.
+	isQueued func() bool
 
-// IsShort reports whether a goroutine is waiting for a processor at this moment.
-func (g *cpuGauge) IsShort() bool {
-	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	metrics.Read(sample)
-	if sample[0].Value.Uint64() == 0 {
-		return false
-	}
-	g.shortAt.Store(new(time.Now()))
-	return true
+	mu                 sync.Mutex
+	samples            uint8 // a bit for each of the last results of isQueued
+	sampledAt, shortAt time.Time
 }
 
-// IsSpare reports whether IsShort has found no shortage for calmTime.
+func hasRunnableGoroutine() bool {
+	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
+	metrics.Read(sample)
+	return sample[0].Value.Uint64() > 0
+}
+
+// IsShort reports whether most of the recent samples have found a queue. Even a lightly loaded process sometimes has one.
+func (g *cpuGauge) IsShort() bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	now := time.Now()
+	if now.Sub(g.sampledAt) >= calmTime {
+		g.samples = 0
+	}
+	g.sampledAt = now
+	g.samples <<= 1
+	if g.isQueued() {
+		g.samples |= 1
+	}
+	isShort := bits.OnesCount8(g.samples) > 4
+	if isShort {
+		g.shortAt = now
+	}
+	return isShort
+}
+
+// IsSpare reports whether there is no queue now, and IsShort has been false for calmTime.
 func (g *cpuGauge) IsSpare() bool {
-	shortAt := g.shortAt.Load()
-	return shortAt == nil || time.Since(*shortAt) >= calmTime
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Since(g.shortAt) >= calmTime && !g.isQueued()
 }

@@ -65,7 +65,7 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 	}
 	e := &Engine{cfg: cfg, tasks: newTaskGroup(ctx), shards: map[string]*supervisor{}}
 	e.ballast = newBallast(cfg.FS, cfg.MinFree)
-	e.logs = commitlog.Options{FS: e.ballast, Cache: commitlog.NewCache(cfg.CacheBytes), CPU: new(cpuGauge)}
+	e.logs = commitlog.Options{FS: e.ballast, Cache: commitlog.NewCache(cfg.CacheBytes), CPU: &cpuGauge{isQueued: hasRunnableGoroutine}}
 	e.transport = newTransport(e.tasks, cfg.Broker, cfg.System, e.receive)
 	e.directory.Store(newDirectory(cfg.Region, shard.Info{}))
 

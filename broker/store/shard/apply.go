@@ -248,9 +248,10 @@ func (s *Shard) applyImport(p *partCopy, r *varint.Reader) error {
 	if r.Failed() {
 		return errBatch
 	}
-	p.log.Lose(previous)                                            // as in applyAppend
-	memory, err := p.log.AppendChunks(bytes.Clone(r.Next(r.Len()))) // the batch is reused
-	s.backlog += int64(memory)
+	p.log.Lose(previous)                   // as in applyAppend
+	export := bytes.Clone(r.Next(r.Len())) // the batch is reused
+	memory, err := p.log.AppendChunks(export)
+	s.backlog += int64(max(memory-len(export), 0)) // it has counted the record
 	s.flushIfFull(p.log)
 	return err
 }

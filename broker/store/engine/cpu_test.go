@@ -1,0 +1,33 @@
+package engine
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+func TestOnlyALastingQueueIsAShortage(t *testing.T) {
+	hasRunnableGoroutine() // panics if the runtime lacks the metric
+	synctest.Test(t, func(t *testing.T) {
+		var queued bool
+		g := &cpuGauge{isQueued: func() bool { return queued }}
+		for n := range 99 {
+			queued = n%3 == 0
+			if g.IsShort() || g.IsSpare() == queued {
+				t.Fatalf("sample %d of a light load: the CPU is short, or spare despite a queue", n)
+			}
+		}
+		queued = true
+		for range 4 {
+			g.IsShort()
+		}
+		queued = false
+		if !g.IsShort() || g.IsSpare() {
+			t.Error("a lasting queue is no shortage")
+		}
+		time.Sleep(calmTime)
+		if !g.IsSpare() || g.IsShort() {
+			t.Error("the shortage has not ended")
+		}
+	})
+}
