@@ -26,6 +26,7 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
+	"geomq/broker/store/publish"
 	"geomq/broker/upgrade"
 	"geomq/geo"
 	"geomq/internal/sys/membudget"
@@ -70,6 +71,9 @@ type Broker struct {
 
 	redirects tenants.Redirects // redirects for broadcast logs
 
+	splitter     *publish.Splitter
+	stopSplitter func() // set when the first server starts
+
 	// See runUntilClose.
 	tasks       sync.WaitGroup
 	cancelTasks []context.CancelFunc
@@ -111,6 +115,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.consumers = newConsumers(ctx, b)
 	b.engine = embedded.New(b.embedded(ctx))
 	b.openGate(ctx)
+	b.splitter = newSplitter(b)
 	if err := b.start(ctx); err != nil {
 		b.Close()
 		if errors.Is(err, errRegionConverts) {
@@ -165,7 +170,7 @@ func (b *Broker) embedded(ctx context.Context) embedded.Config {
 			shortcutAcks(s, b.cfg.Log) // before the gate, because the server tries the mappings in order
 		}
 		err := b.gate.Install(s, use)
-		return errors.Join(err, b.teams.Install(s), b.redirects.Apply(b.teams), virtualBroker{b}.holdPulls(s))
+		return errors.Join(err, b.mapBatches(s), b.teams.Install(s), b.redirects.Apply(b.teams), virtualBroker{b}.holdPulls(s))
 	}
 	return c
 }
@@ -174,6 +179,7 @@ func (b *Broker) start(ctx context.Context) error {
 	if err := b.engine.Start(ctx); err != nil {
 		return err
 	}
+	b.startSplitter(ctx)
 	b.api = b.engine.API()
 	b.Inventory = cluster.NewInventory(b.cfg.Name, b.api, b.store, b.roster, b.reports)
 	if err := b.memory.Start(ctx, b.api.System); err != nil {
@@ -214,7 +220,7 @@ func (b *Broker) start(ctx context.Context) error {
 	}
 	b.joined.Store(true)
 	b.applyTeamLimits()
-	b.store.AwaitProducers(ctx)
+	b.awaitProducers(ctx)
 	return nil
 }
 
@@ -281,7 +287,7 @@ func (b *Broker) Restart(ctx context.Context) error {
 		return err
 	}
 	b.applyTeamLimits()
-	b.store.AwaitProducers(ctx)
+	b.awaitProducers(ctx)
 	return nil
 }
 
@@ -290,6 +296,7 @@ func (b *Broker) stopStore() {
 	if err := b.store.Stop(); err != nil {
 		b.cfg.Log.Warn("the storage has stopped without a checkpoint, so the next start replays its WAL", "error", err)
 	}
+	b.flushBatches()
 }
 
 // URL returns the client URL, such as nats://127.0.0.1:4222: the advertised address if there is one, otherwise the
@@ -377,6 +384,9 @@ func (b *Broker) Close() error {
 		b.reports.Close()
 		b.engine.End()
 		b.stopStore()
+		if b.stopSplitter != nil {
+			b.stopSplitter()
+		}
 		b.memory.Close()
 		b.gate.Close()
 		b.engine.Close()

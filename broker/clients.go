@@ -229,8 +229,8 @@ func LinkPassword(secret []byte) string { return access.Password(secret, access.
 // OwnLinkPassword returns the password with which this process connects to its own broker as LinkUser.
 func (b *Broker) OwnLinkPassword() string { return access.Password(b.localSecret, access.Link) }
 
-// MessagesReceived returns the number of messages that the logs' account has received since the server started. It sends no
-// request, so it can be polled ten times a second.
+// MessagesReceived returns the number of messages that the logs' account has received since the server started, plus all that
+// this Broker has received in batches. It sends no request, so it can be polled ten times a second.
 func (b *Broker) MessagesReceived() (uint64, error) {
 	stats, err := b.server().AccountStatz(&server.AccountStatzOptions{Accounts: []string{datadir.AppAccount}, IncludeUnused: true})
 	if err != nil {
@@ -239,7 +239,7 @@ func (b *Broker) MessagesReceived() (uint64, error) {
 	if len(stats.Accounts) != 1 {
 		return 0, fmt.Errorf("the server of %s reports no message count", b.cfg.Name)
 	}
-	return uint64(stats.Accounts[0].Received.Msgs), nil
+	return uint64(stats.Accounts[0].Received.Msgs) + b.splitter.Forwarded(), nil
 }
 
 // openLogins enables custom authentication if there are users, rotatable keys or leaf nodes.

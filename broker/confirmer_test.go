@@ -16,7 +16,7 @@ import (
 type refuser struct{}
 
 func (refuser) Enabled() bool             { return true }
-func (refuser) Refusal() []byte           { return []byte(`{"error":{"code":503,"err_code":1}}`) }
+func (refuser) Refusal(int) []byte        { return []byte(`{"error":{"code":503,"err_code":1}}`) }
 func (refuser) Hold(publish.HeldAck) bool { return true }
 
 // Only the first broker opens the log, like a cluster whose other nodes are still starting.

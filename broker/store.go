@@ -17,7 +17,7 @@ import (
 func storeConfig(b *Broker) logstore.Config {
 	cfg := logstore.Config{
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
-		App:       publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue},
+		App:       b.publishAccess(),
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
 		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
@@ -30,6 +30,10 @@ func storeConfig(b *Broker) logstore.Config {
 		cfg.Elected = b.elected
 	}
 	return cfg
+}
+
+func (b *Broker) publishAccess() publish.Broker {
+	return publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue}
 }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.

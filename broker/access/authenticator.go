@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/private"
+	"geomq/geo/batch"
 	"geomq/geo/jserr"
 	"geomq/geo/states"
 	"geomq/geo/users"
@@ -120,7 +121,7 @@ func teamPermissions(user *users.User) *server.Permissions {
 	if user.Rights != users.RightsRead {
 		return nil
 	}
-	return &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"$JS.>", states.WellSubject + "*", jserr.RightsSubject}}}
+	return &server.Permissions{Publish: &server.SubjectPermission{Allow: []string{"$JS.>", states.WellSubject + "*", jserr.RightsSubject, batch.Subject}}}
 }
 
 // User returns the listed user of a connection, or nil. auth may be nil.

@@ -8,4 +8,9 @@
 // queue is overloaded or unavailable, so are all later ones of that request. A request without a reply subject is ignored.
 //
 // If no reply arrives, the outcome of every message is unknown.
+//
+// A batch never overtakes an earlier batch or single publish of its connection. A single publish can overtake a batch, so a producer
+// that needs the order sends one only while none of its batches is unanswered.
+//
+// The reply to an empty request is the name of the region. A producer asks for it first, because 0.5.0 does not serve batches.
 package batch

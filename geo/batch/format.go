@@ -39,6 +39,7 @@ func DecodeMessages(dst []Message, request []byte) ([]Message, error) {
 	if err != nil {
 		return nil, err
 	}
+	dst = slices.Grow(dst, n)
 	for ; n > 0 && !r.Failed(); n-- {
 		dst = append(dst, Message{Subject: readText(r), Header: readText(r), Body: readText(r)})
 	}
@@ -78,7 +79,7 @@ func DecodeResults(reply []byte, count int) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	var results []Result
+	results := make([]Result, 0, n)
 	var received stringList
 	for ; n > 0 && !r.Failed(); n-- {
 		results = append(results, Result{

@@ -118,9 +118,9 @@
 //
 // # Throttling
 //
-// The gateway reads a delay from /readyz and applies it to the publishes to that topic, and TCP then slows the
-// producer. This is not a hard bound, because clients that connect directly are not slowed. A
-// client that publishes and consumes on one connection is slowed in both. A gateway knows two nodes of each other
+// The gateway reads a delay from /readyz and applies it to the publishes to that topic, also within the requests of package
+// batch. TCP then slows the producer. This is not a hard bound, because clients that connect directly are not slowed.
+// A client that publishes and consumes on one connection is slowed in both. A gateway knows two nodes of each other
 // region, and does not slow clients there if neither leads the log.
 //
 // With TLS passthrough the gateway sees no subjects, so the region's longest delay applies to all of a client's data, unless

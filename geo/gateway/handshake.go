@@ -160,6 +160,7 @@ func (s *session) forwardFirst(w *upstreamWriter) error {
 		}
 		t := newTracker(original)
 		t.usage.index = &s.gateway.index
+		t.batch.throttled = &s.gateway.throttles.active
 		s.tracker.Store(t)
 	}
 	if err := forward(w, slices.Concat(line, in.rest())); err != nil {

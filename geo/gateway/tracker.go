@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"geomq/geo/batch"
 	"geomq/internal/sys"
 )
 
@@ -44,6 +45,7 @@ type tracker struct {
 
 	requests      requestSet
 	usage         usage
+	batch         batchScan
 	exchanges     map[string]exchange
 	unanswered    unansweredSet
 	subscriptions map[string]*subscription // by the client's ID for them
@@ -442,6 +444,9 @@ func (t clientObserver) publish(subjects [][]byte) {
 		return
 	}
 	m := &t.sending
+	if string(subjects[0]) == batch.Subject {
+		t.beginBatch(m)
+	}
 	m.limit = m.headerSize
 	m.answered, m.answers = t.unanswered.find(subjects[0])
 	isRequest := len(subjects) > 1
@@ -455,6 +460,7 @@ func (t clientObserver) publish(subjects [][]byte) {
 }
 
 func (t clientObserver) payload(part []byte) {
+	t.scanBatch(part)
 	m := &t.sending
 	if m.limit == 0 {
 		return

@@ -42,6 +42,8 @@ type upstreamWriter struct {
 	subject string
 	// encrypted is set if the client's TLS is passed through.
 	encrypted bool
+	// held is how long the current write has been delayed.
+	held time.Duration
 }
 
 func (w *upstreamWriter) Write(p []byte) (written int, err error) {
@@ -58,6 +60,9 @@ func (w *upstreamWriter) Write(p []byte) (written int, err error) {
 		atBoundary := true
 		if t := s.tracker.Load(); t != nil {
 			part, consumed, atBoundary = t.observeClient(part, s.leaving.Load())
+			if err := w.throttleBatches(t); err != nil {
+				return written, err
+			}
 		} else {
 			s.noteTraffic()
 		}
@@ -91,6 +96,7 @@ func (w *upstreamWriter) takeTurn() bool {
 // throttle delays publishes to topics that have a Throttle. Consumer acknowledgements and requests are delayed only if
 // they are in the same read as a publish.
 func (w *upstreamWriter) throttle(p []byte) error {
+	w.held = 0
 	if w.encrypted && !w.session.balance.mayPublish(len(p)) {
 		return nil
 	}
@@ -103,9 +109,35 @@ func (w *upstreamWriter) throttle(p []byte) error {
 	} else if subject, ok := published(p); ok {
 		w.subject = subject
 	}
-	hold := throttles.hold(w.session.current().backend.Region, w.subject, time.Now())
-	if hold > 0 && !sys.Sleep(w.session.ctx, hold) {
-		return fmt.Errorf("the connection ended while it was throttled: %w", context.Cause(w.session.ctx))
+	return w.hold(w.subject)
+}
+
+// throttleBatches is like throttle for the messages in batches, whose subjects only the tracker finds.
+func (w *upstreamWriter) throttleBatches(t *tracker) error {
+	if !w.session.gateway.throttles.active.Load() {
+		return nil
+	}
+	for _, subject := range t.takeBatched() {
+		if w.session.leaving.Load() { // a move waits for the end of this batch
+			return nil
+		}
+		if err := w.hold(subject); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// hold returns once the current write has been delayed for as long as a subject's Throttle asks.
+func (w *upstreamWriter) hold(subject string) error {
+	s := w.session
+	missing := s.gateway.throttles.hold(s.current().backend.Region, subject, time.Now()) - w.held
+	if missing <= 0 {
+		return nil
+	}
+	w.held += missing
+	if !sys.Sleep(s.ctx, missing) {
+		return fmt.Errorf("the connection ended while it was throttled: %w", context.Cause(s.ctx))
 	}
 	return nil
 }

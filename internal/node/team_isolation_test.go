@@ -26,6 +26,7 @@ import (
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/batch"
 	"geomq/geo/confirm"
 	"geomq/geo/group"
 	"geomq/geo/schedule"
@@ -324,10 +325,11 @@ var (
 	// internalSubjects cannot be reached from a team's account.
 	internalSubjects = strings.Fields(`geomq.batch. geomq.store. geomq.r. geomq.j. geomq.seal. geomq.q. geomq.l. geomq.open geomq.ask geomq.tell geomq.put. geomq.tcp. geomq.inbox.
 		geomq.consumers. geomq.control. geomq.heard. geomq.read. geomq.recovered. geomq.rocketmq. geomq.later. geomq.later-peer. geomq.judged. geomq.teams. geomq.protected. geomq.virtual. geomq.to. geomq.of.
-		GEOMQ.API.ACK GEOMQ.API.CONFIRM. GEOMQ.API.FETCH. GEOMQ.API.PULL. GEOMQ.API.WITHHELD. GEOMQ.API.JOINED. GEOMQ.NEXT. GEOMQ.Q.
+		GEOMQ.API.ACK GEOMQ.API.CONFIRM. GEOMQ.API.FETCH. GEOMQ.API.PUBLISH. GEOMQ.API.PULL. GEOMQ.API.WITHHELD. GEOMQ.API.JOINED. GEOMQ.NEXT. GEOMQ.Q.
 		orders. later.orders. dead-letters. _INBOX. $SYS. $JSC. $NRG.`)
 	// teamSubjects may be reached, and must refuse requests for other teams' logs. The values are the bodies of requests.
 	teamSubjects = map[string]string{
+		batch.Subject:                      string(batch.AppendMessages(nil, []batch.Message{{Subject: []byte("orders.forged")}})),
 		"geomq.confirm.":                   "1",
 		"geomq.fetch.":                     `{"batch":1,"expires":"100ms"}`,
 		"GEOMQ.API.GIVEUP.":                `{"offset":2,"deliveries":1}`,
@@ -435,7 +437,12 @@ func probeSubjects(t *testing.T, w *teamDeployment) {
 			text := fmt.Sprint(response.Subject, response.Header, string(response.Data))
 			namesShop := strings.Contains(subject, "ORDERS") && !slices.Contains(ownSubjects, class)
 			refused := strings.Contains(text, `"error"`) || strings.Contains(text, "may not") || response.Header.Get("Status") != ""
-			if leak(subject, text) != "" || (namesShop && !refused) {
+			asked := subject
+			if class == batch.Subject { // its body has the subject
+				asked = body
+				namesShop = true
+			}
+			if leak(asked, text) != "" || (namesShop && !refused) {
 				t.Errorf("%s was answered: %s", subject, text)
 			}
 		})

@@ -14,6 +14,7 @@ import (
 	"geomq/broker/server/datadir"
 	"geomq/broker/server/embedded"
 	"geomq/broker/server/jsapi"
+	"geomq/geo/batch"
 	"geomq/geo/schedule"
 )
 
@@ -77,7 +78,7 @@ func (a *account) add(wanted map[string]string) error {
 // make creates or updates a team's account on a server. The caller must hold t.mu.
 func (t *Teams) make(s *server.Server, team rights) error {
 	if t.accounts[team.Name] == nil {
-		made, err := open(s, team)
+		made, err := open(s, team, t.batches+team.Name)
 		if err != nil {
 			return err
 		}
@@ -91,8 +92,8 @@ func (t *Teams) make(s *server.Server, team rights) error {
 }
 
 // open creates an account with its imports and exports. They are fixed while the server runs, because existing
-// subscriptions would not see new ones.
-func open(s *server.Server, team rights) (*account, error) {
+// subscriptions would not see new ones. batches is the subject in the logs' account for the team's batches.
+func open(s *server.Server, team rights, batches string) (*account, error) {
 	logs, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return nil, err
@@ -125,6 +126,8 @@ func open(s *server.Server, team rights) (*account, error) {
 		func() error { return a.of.AddMappedStreamImport(logs, team.inbox()+">", ">") },
 		func() error { return a.of.AddServiceExport(asked, nil) },
 		func() error { return logs.AddServiceImport(a.of, team.checkPrefix()+">", asked) },
+		func() error { return logs.AddServiceExport(batches, nil) },
+		func() error { return a.of.AddServiceImport(logs, batch.Subject, batches) },
 	} {
 		if err := step(); err != nil {
 			return nil, err

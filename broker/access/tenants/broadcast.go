@@ -51,6 +51,13 @@ func (r *Redirects) Apply(t *Teams) error {
 	return errors.Join(errs...)
 }
 
+// Covers reports whether a team's messages to a subject are redirected.
+func (r *Redirects) Covers(t *Teams, team, subject string) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return r.active[t.accounts[team]].Matches(subject)
+}
+
 // topicsOf returns the topics that the team both publishes to and receives by broadcast. They do not overlap.
 func (r *Redirects) topicsOf(team rights) (topics geo.Topics) {
 	var publishes geo.Topics

@@ -18,7 +18,8 @@
 // checking them. [Teams] therefore gives each team an account, in which its users share subjects, streams, buckets and
 // object stores. Streams with "@" in their names are logs, which are reached as follows:
 //
-//   - Publishing: the team's account imports only the topics that the team may write.
+//   - Publishing: the team's account imports only the topics that the team may write. Each message of a batch is checked
+//     against the same topics (batches.go).
 //   - JetStream API: the agent executes requests for the team (requests.go) or passes them to ClientStreams.
 //   - Fetches, acks, confirmations and the requests of group members: the agent relays them (relay.go) if the team may
 //     use the stream and the consumer.

@@ -128,13 +128,18 @@ func (t *Teams) relay(m *nats.Msg) {
 // whyDenied returns why the team may not publish to a log's subject. It returns "" if the team may, or if no log has the subject.
 func (t *Teams) whyDenied(team rights, subject string) string {
 	subject = strings.TrimPrefix(subject, schedule.Before)
-	switch {
-	case team.Publishes(subject) || !t.own.InLog(subject):
+	if team.Publishes(subject) || !t.own.InLog(subject) {
 		return ""
-	case team.readOnly():
+	}
+	return team.denial(subject)
+}
+
+// denial explains that the team may not publish to a subject.
+func (r rights) denial(subject string) string {
+	if r.readOnly() {
 		return "this user may only read logs (rights: read in the users file)"
 	}
-	return "team " + team.Name + " may not publish to " + subject + "; add the topic to the team's publish list in the users file"
+	return "team " + r.Name + " may not publish to " + subject + "; add the topic to the team's publish list in the users file"
 }
 
 // ReaderPrefixes returns a subject prefix for each team that may read a stream. A message that is published below such a

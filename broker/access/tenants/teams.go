@@ -27,6 +27,7 @@ type Teams struct {
 
 	clustered bool
 	here      string // prefix unique to this broker; see localSubjects
+	batches   string // likewise; see BatchPrefix
 	known     atomic.Pointer[map[string]rights]
 
 	mu   sync.Mutex // guards the fields below and serializes changes
@@ -41,6 +42,7 @@ type Teams struct {
 // NewTeams returns Teams with the initial list of teams. runs returns the running server.
 func NewTeams(runs func() *server.Server, clustered bool, teams []users.Team) *Teams {
 	t := &Teams{server: runs, clustered: clustered, here: "$JS.AT." + rand.Text() + ".", accounts: map[string]*account{}, relays: map[string]*nats.Subscription{}}
+	t.batches = "geomq.batch." + rand.Text() + "."
 	t.setKnown(teams)
 	return t
 }

@@ -34,6 +34,11 @@
 // closes between the check and the publish, the producer times out. One router for the whole region would add a hop and
 // a single point of failure, for an order across brokers that geomq does not promise.
 //
+// # Batches
+//
+// The messages in a batch pass no mapping. [Gate.Routes] gives the same decisions to the code that splits it. For a log whose key is a
+// header, each queue's share then passes the router too, so that it cannot overtake a single publish.
+//
 // # Admissions
 //
 // A group's consumer must not deliver before its node knows that the group is assigned to this region. After a restart, a standalone

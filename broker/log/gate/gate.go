@@ -52,10 +52,12 @@ type Gate struct {
 	cfg        Config
 	protected  sync.Map // has the names of group consumers as its keys
 	admissions Admissions
+	routes     atomic.Pointer[Routes] // nil after a change; stored under mu
 
 	mu      sync.Mutex              // guards the fields below and serializes changes
 	blocked map[geo.Topic]bool      // blocked topics
 	spread  map[geo.Topic][]Mapping // mappings for the topics of logs with several queues
+	logs    map[geo.Topic]*Route    // the topics that Spread has opened, even if they are blocked now
 	// suspended counts the calls of Suspend for each topic. Its mapping then blocks it, whatever spread says.
 	suspended map[geo.Topic]int
 	routers   []*keyRouter // route messages to queues by a header
@@ -74,6 +76,7 @@ func New(cfg Config) *Gate {
 	for _, name := range cfg.Protected {
 		g.Protect(name)
 	}
+	g.logs = map[geo.Topic]*Route{}
 	g.suspended = map[geo.Topic]int{}
 	g.heldReads = map[string]bool{}
 	for _, stream := range cfg.HeldReads {
@@ -94,6 +97,7 @@ func New(cfg Config) *Gate {
 func (g *Gate) Block(topics []geo.Topic) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.routes.Store(nil)
 	for _, topic := range topics {
 		if err := shut(g.cfg.Server(), topic); err != nil {
 			return err
@@ -107,15 +111,19 @@ func (g *Gate) Block(topics []geo.Topic) error {
 	return nil
 }
 
-// Admit unblocks publishes to topics. Topics that are not blocked are unaffected. Use Spread for a log with several
-// queues; after Admit, such a log has one queue. The error is that of Config.Permit.
-func (g *Gate) Admit(topics []geo.Topic) error {
+// Admit unblocks publishes to topics. Topics that are not blocked are unaffected. Use Spread for a log; after Admit, it
+// has one queue and takes no batches. The error is that of Config.Permit.
+func (g *Gate) Admit(topics []geo.Topic) error { return g.admit(topics, nil) }
+
+// admit removes the mappings of topics. route is nil unless they are those of a log.
+func (g *Gate) admit(topics []geo.Topic, route *Route) error {
 	defer g.closeRouters(func(r *keyRouter) bool { return slices.Contains(topics, r.Topic) })
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if err := g.permit(); err != nil {
 		return err
 	}
+	g.routes.Store(nil)
 	app, err := g.cfg.Server().LookupAccount(datadir.AppAccount)
 	for _, topic := range topics {
 		if err == nil && g.suspended[topic] == 0 {
@@ -123,6 +131,10 @@ func (g *Gate) Admit(topics []geo.Topic) error {
 		}
 		delete(g.blocked, topic)
 		delete(g.spread, topic)
+		delete(g.logs, topic)
+		if route != nil {
+			g.logs[topic] = route
+		}
 	}
 	return nil
 }

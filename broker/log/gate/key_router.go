@@ -138,6 +138,10 @@ func (r *keyRouter) receive(ctx context.Context) error {
 	if _, err := in.Subscribe(r.ReplyPrefix+importReplyPrefix+">", r.relayReply); err != nil {
 		return err
 	}
+	relayed := []byte(relayPrefix(r.InPrefix))
+	if _, err := in.Subscribe(string(relayed)+">", func(m *wire.Msg) { r.relay(relayed, m) }); err != nil {
+		return err
+	}
 	if _, err := in.Subscribe(r.InPrefix+">", r.route); err != nil {
 		return err
 	}
@@ -183,6 +187,17 @@ const importReplyPrefix = "_R_."
 
 func (r *keyRouter) relayReply(m *wire.Msg) {
 	_ = r.out.PublishParts(wire.Pub{Subject: m.Subject[len(r.ReplyPrefix):], Header: m.Header, Body: m.Body}) // on failure the client times out and retries
+}
+
+// relay passes on a message for which a queue has been chosen already; see Route.Relay.
+func (r *keyRouter) relay(prefix []byte, m *wire.Msg) {
+	subject, found := bytes.CutPrefix(m.Subject, prefix)
+	if !found { // a consumer that delivers to this subscription names another subject
+		return
+	}
+	if !r.streams.At(subject, string(subject)) || r.out.PublishParts(wire.Pub{Subject: subject, Reply: m.Reply, Body: m.Body}) != nil {
+		_ = r.out.PublishParts(wire.Pub{Subject: m.Reply, Header: noResponders}) // on failure the sender times out
+	}
 }
 
 // route publishes a message to its queue. A message without a key goes to any open queue.

@@ -19,6 +19,11 @@ func (g *Gate) routerPrefix(log geo.LogName, s geo.Spread) string {
 	return QueueSubject + g.cfg.Token(fmt.Sprintf("%s over %s at %s", log, s, g.cfg.Name)) + "."
 }
 
+// relayPrefix returns the Route.Relay of the router at that prefix.
+func relayPrefix(routerPrefix string) string {
+	return RoutedSubject + "relay." + strings.TrimPrefix(routerPrefix, QueueSubject)
+}
+
 // openRouter starts a keyRouter for a log whose key is a header, and waits briefly until it has subscribed. Until then,
 // clients get "no responders".
 func (g *Gate) openRouter(log geo.LogName, topics []geo.Topic, s geo.Spread, away []geo.Queue) {

@@ -33,10 +33,13 @@ func QueuesPrefix(log geo.LogName, s geo.Spread, token func(string) string) stri
 	return start + token(fmt.Sprintf("%s over %s", log, s)) + "."
 }
 
-// Spread unblocks the topics of a log with several queues and routes each message to the queue that s selects. A
+// Spread unblocks the topics of a log and routes each message to the queue that s selects. A
 // publish to a fenced or unavailable queue gets a "no responders" error. Messages without a key avoid the queues in
 // away. The routing applies until Shut or the next call.
 func (g *Gate) Spread(log geo.LogName, topics []geo.Topic, s geo.Spread, away ...geo.Queue) error {
+	if !s.Several() {
+		return g.admit(topics, &Route{Log: log})
+	}
 	g.openRouter(log, topics, s, away)
 	if err := g.route(log, topics, s, away); err != nil {
 		return err
@@ -56,6 +59,11 @@ func (g *Gate) route(log geo.LogName, topics []geo.Topic, s geo.Spread, away []g
 	if err != nil {
 		return fmt.Errorf("route %s to its queues: %w", log, err)
 	}
+	g.routes.Store(nil)
+	toQueues := &Route{Log: log, Spread: s, away: away}
+	if s.Header != "" {
+		toQueues.Relay = relayPrefix(g.routerPrefix(log, s))
+	}
 	for _, topic := range topics {
 		route := g.mappingsOf(log, topic, s, away)
 		if g.suspended[topic] == 0 {
@@ -66,6 +74,7 @@ func (g *Gate) route(log geo.LogName, topics []geo.Topic, s geo.Spread, away []g
 			g.removeMappings(app, append(g.spread[topic], Mapping{Source: string(topic)}), route)
 		}
 		g.spread[topic] = route
+		g.logs[topic] = toQueues
 		delete(g.blocked, topic)
 	}
 	return nil

@@ -27,6 +27,7 @@ func (g *Gate) Suspend(topics []geo.Topic) (resume func(), _ error) {
 func (g *Gate) countSuspensions(topics []geo.Topic, delta int) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.routes.Store(nil)
 	var errs []error
 	for _, topic := range topics {
 		wasOpen := g.suspended[topic] == 0

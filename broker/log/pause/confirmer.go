@@ -28,12 +28,12 @@ func (c confirmer) nextEnabled() bool { return c.next != nil && c.next.Enabled()
 func (c confirmer) Enabled() bool { return c.nextEnabled() || c.guard.active() }
 
 // Refusal implements publish.Confirmer.
-func (c confirmer) Refusal() []byte {
+func (c confirmer) Refusal(messages int) []byte {
 	if c.guard.active() && c.guard.refuses() {
 		return c.errorReply(jserr.Paused, "refuses this attempt, because its node was paused: publish in another region, or retry shortly")
 	}
 	if c.nextEnabled() {
-		return c.next.Refusal()
+		return c.next.Refusal(messages)
 	}
 	return nil
 }

@@ -20,6 +20,11 @@ type Sender struct {
 // HasInterest reports whether any subscription matches inbox.
 func (s *Sender) HasInterest(inbox string) bool { return s.app.SubscriptionInterest(inbox) }
 
+// HasSubscriber reports whether a subscription matches subject, other than those of one connection.
+func (s *Sender) HasSubscriber(subject []byte, except uint64) bool {
+	return s.listeners.Besides(subject, except)
+}
+
 // Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
 func (s *Sender) Bound(subject, queue string) bool { return s.listeners.Exactly(subject, queue) }
 

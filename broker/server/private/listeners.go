@@ -72,6 +72,21 @@ func (l *Listeners) At(subject []byte, prefix string) bool {
 	return false
 }
 
+// Besides reports whether subject matches a subscription that is not one of the given connection.
+func (l *Listeners) Besides(subject []byte, connection uint64) bool {
+	if l.all == nil {
+		return l.app.SubscriptionInterest(string(subject))
+	}
+	match := unsafe.Pointer(l.all.MatchBytes(subject))
+	for _, one := range *(*[]unsafe.Pointer)(unsafe.Add(match, l.found)) {
+		client := *(*unsafe.Pointer)(unsafe.Add(one, l.client))
+		if client == nil || *(*uint64)(unsafe.Add(client, l.id)) != connection {
+			return true
+		}
+	}
+	return len(*(*[][]unsafe.Pointer)(unsafe.Add(match, l.queued))) > 0
+}
+
 // Connections returns the IDs of the connections that have subscribed to an inbox: to the subject itself, or with a
 // wildcard for its last token. Wider subscriptions only observe it.
 func (l *Listeners) Connections(inbox string) (ids []uint64) {

@@ -114,7 +114,7 @@ func BenchmarkServer(b *testing.B) {
 	})
 	b.Run("batches of 100", func(b *testing.B) {
 		d := start(b)
-		d.runSplitter(&testGate{}, time.Hour)
+		d.runSplitter()
 		messages := make([]batch.Message, 100)
 		pending := make(chan struct{}, inFlight/len(messages))
 		must.Get(d.nc.Subscribe("inbox", func(*nats.Msg) { <-pending }))(b)

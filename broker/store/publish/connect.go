@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"time"
 
@@ -39,6 +40,29 @@ type Broker struct {
 // of the cost of a publish, and each further log adds mappings.
 type SendQueue interface {
 	Send(inbox, subject, reply string, header, body []byte)
+	// HasSubscriber reports whether a subscription matches subject, other than those of one connection.
+	HasSubscriber(subject []byte, except uint64) bool
+}
+
+// awaitSent returns once conn's handlers have received all earlier messages, and the server has taken all replies from the queue.
+func awaitSent(ctx context.Context, conn *wire.Conn, queue SendQueue) error {
+	inbox := internalPrefix + rand.Text()
+	received := sys.NewSignal()
+	if _, err := conn.Subscribe(inbox, func(*wire.Msg) { received.Notify() }); err != nil {
+		return err
+	}
+	if err := conn.Ping(ctx); err != nil {
+		return err
+	}
+	queue.Send(inbox, "", "", nil, nil)
+	select {
+	case <-received:
+		return nil
+	case <-conn.Done():
+		return conn.Err()
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
 }
 
 // shareSubject returns where a part's leader receives shares. Like the subjects of a queue, it depends on the queue assignment,

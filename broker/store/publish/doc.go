@@ -5,7 +5,7 @@
 //	err := s.Update(ctx, parts...) // and again when a part has changed, opened or closed
 //	err = s.Drain(ctx)             // before a planned handover
 //
-//	go publish.Splitter{Broker: broker, Gate: gate, Subject: subject}.Run(ctx) // on every broker, for package batch
+//	go publish.NewSplitter(splitterConfig).Run(ctx) // on every broker, for package batch
 //
 // An [Ingester] makes all decisions. It has no goroutine, connection or clock, so a simulation can drive it. A [Server] runs it on one
 // connection to the embedded server, and replies through a [SendQueue]. A [Splitter] divides a whole batch into one share for each part, and sends each to its leader.
@@ -24,6 +24,12 @@
 //
 // A part stores messages in their order of arrival. As with nats-server, a producer's later messages may be stored after an
 // earlier one was refused. To rule that out, it uses a fast-ingest batch with "fail", an expected sequence, or one whole batch at a time.
+//
+// # Batches
+//
+// A Splitter applies what the server does with a single publish: the rights of the sender's team, the gate, and the choice of a queue.
+// Core subscribers receive the same subject, header and body, but not the producer's reply subject. Unlike a single publish, a message
+// reaches those of the logs' account only if its part has an open leader.
 //
 // # Differences from a standalone nats-server
 //

@@ -18,7 +18,7 @@ var (
 	statusTooManyRequests = []byte("NATS/1.0 429 Too Many Requests\r\n\r\n")
 
 	// noResponders is the result of a message that no open part receives.
-	noResponders = batch.Result{Status: batch.Refused, Code: 503, Description: "no responders: no log accepts this subject at present"}
+	noResponders = batch.Result{Status: batch.Refused, Code: batch.CodeNoResponders, Description: "no responders: no log accepts this subject at present"}
 )
 
 // appendAckPrefix appends an acknowledgement up to its offset.

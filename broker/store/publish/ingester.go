@@ -64,6 +64,8 @@ type request struct {
 	own     bool // see Config.OwnInbox
 }
 
+func (r *request) messages() int { return max(len(r.share), 1) }
+
 func (r *request) size() int {
 	return overhead + len(r.Subject) + len(r.Reply) + len(r.Header) + len(r.Body)
 }
@@ -107,11 +109,9 @@ func (in *Ingester) Publish(id geo.CommitLog, m *wire.Msg, now time.Time) {
 }
 
 // PublishShare is like Publish for a request of package batch, whose messages a Splitter has checked and routed to this part.
-// It ignores a malformed request.
-func (in *Ingester) PublishShare(id geo.CommitLog, m *wire.Msg, now time.Time) {
-	if share, err := batch.DecodeMessages(nil, m.Body); err == nil {
-		in.receive(id, request{Msg: *m, share: share, arrived: now})
-	}
+// They must be the decoded body of m.
+func (in *Ingester) PublishShare(id geo.CommitLog, m *wire.Msg, share []batch.Message, now time.Time) {
+	in.receive(id, request{Msg: *m, share: share, arrived: now})
 }
 
 func (in *Ingester) receive(id geo.CommitLog, received request) {
@@ -156,8 +156,7 @@ func (in *Ingester) openTail(p *part) *shard.Tail {
 }
 
 func isReserved(p *part, tail *shard.Tail, r *request) bool {
-	count := max(len(r.share), 1)
-	return p.Reservation == nil || p.Reservation.Covers(tail.Next()+geo.Offset(count)-1)
+	return p.Reservation == nil || p.Reservation.Covers(tail.Next()+geo.Offset(r.messages())-1)
 }
 
 func (in *Ingester) refuseOverload(p *part, r *request) {
@@ -211,7 +210,7 @@ func (in *Ingester) process(p *part, tail *shard.Tail, r *request, now time.Time
 	a.checked = p.Checker != nil && !r.own
 	// A producer that expects no reply would not learn of a refusal.
 	if p.Confirmer != nil && len(r.Reply) > 0 && !r.own && p.Confirmer.Enabled() {
-		a.refusal = p.Confirmer.Refusal()
+		a.refusal = p.Confirmer.Refusal(r.messages())
 	}
 	if r.share != nil {
 		in.processShare(a, r)
@@ -277,7 +276,7 @@ func (in *Ingester) reply(p *part, r *request, header, body []byte, acknowledged
 	if len(r.Reply) == 0 {
 		return
 	}
-	q := queuedReply{header: header, part: p.Part}
+	q := queuedReply{header: header, part: p.Part, messages: r.messages()}
 	if !r.own {
 		q.acknowledged = acknowledged
 	}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -98,7 +99,8 @@ func (f *fixture) publish(body string, header ...string) { f.send("inbox", body,
 
 func (f *fixture) share(messages ...batch.Message) {
 	m := &wire.Msg{Reply: []byte("inbox"), Body: batch.AppendMessages(nil, messages)}
-	f.PublishShare(orders, m, f.now)
+	share, _ := batch.DecodeMessages(nil, m.Body)
+	f.PublishShare(orders, m, share, f.now)
 	clear(m.Body)
 }
 
@@ -445,12 +447,16 @@ type holder struct {
 	refusal []byte
 	passes  bool // it holds none
 	held    chan HeldAck
+	asked   atomic.Int64 // the messages for which Refusal was called
 }
 
 func newHolder() *holder { return &holder{held: make(chan HeldAck, 100)} }
 
-func (h *holder) Enabled() bool   { return true }
-func (h *holder) Refusal() []byte { return h.refusal }
+func (h *holder) Enabled() bool { return true }
+func (h *holder) Refusal(messages int) []byte {
+	h.asked.Add(int64(messages))
+	return h.refusal
+}
 
 func (h *holder) Hold(ack HeldAck) bool {
 	if !h.passes {
@@ -641,7 +647,9 @@ func FuzzPublish(f *testing.F) {
 		for range 2 {
 			fx.Publish(orders, &wire.Msg{Subject: []byte("orders.a"), Reply: []byte(reply), Header: header}, fx.now)
 		}
-		fx.PublishShare(orders, &wire.Msg{Body: header}, fx.now)
+		if share, err := batch.DecodeMessages(nil, header); err == nil {
+			fx.PublishShare(orders, &wire.Msg{Body: header}, share, fx.now)
+		}
 		if !slices.Equal(header, original) {
 			t.Fatalf("the header has become %q", header)
 		}

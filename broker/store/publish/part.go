@@ -51,8 +51,8 @@ type Verdict struct {
 type Confirmer interface {
 	// Enabled reports whether the other methods must be called.
 	Enabled() bool
-	// Refusal returns the reply to a message that must not be stored, or nil. It is called under the Writer's lock.
-	Refusal() []byte
+	// Refusal returns the reply to a request of that many messages that must not be stored, or nil. It is called under the Writer's lock.
+	Refusal(messages int) []byte
 	// Hold reports whether it has taken over the acknowledgement of a committed message. Otherwise that is sent at once.
 	Hold(HeldAck) bool
 }
@@ -61,6 +61,8 @@ type Confirmer interface {
 type HeldAck struct {
 	// Offset is that of the message, or of the original if the message is a duplicate. For a batch, it covers all messages so far.
 	Offset geo.Offset
+	// Messages is the number of messages that it answers.
+	Messages int
 
 	reply Reply
 	queue *replyQueue

@@ -61,6 +61,7 @@ type queuedReply struct {
 	subjectEnd, bodyEnd int    // in the group's text
 	header              []byte // never modified
 	part                *Part
+	messages            int
 	acknowledged        geo.Offset // 0 unless the reply needs a confirmation
 	arrived             time.Time  // zero unless the request is a sample
 }
@@ -139,7 +140,7 @@ func (q *replyQueue) hold(queued *queuedReply, r Reply) bool {
 		return false
 	}
 	q.held.Add(1)
-	if !c.Hold(HeldAck{Offset: queued.acknowledged, reply: r, queue: q}) {
+	if !c.Hold(HeldAck{Offset: queued.acknowledged, Messages: queued.messages, reply: r, queue: q}) {
 		q.held.Add(-1)
 		return false
 	}

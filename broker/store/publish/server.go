@@ -3,7 +3,6 @@ package publish
 import (
 	"bytes"
 	"context"
-	"crypto/rand"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -13,6 +12,7 @@ import (
 	"geomq/broker/server/wire"
 	"geomq/broker/store/shard"
 	"geomq/geo"
+	"geomq/geo/batch"
 	"geomq/internal/sys"
 )
 
@@ -20,6 +20,8 @@ const (
 	tickInterval = 100 * time.Millisecond
 	// warnInterval is the minimum time between two warnings about dropped messages.
 	warnInterval = 10 * time.Second
+	// copyReply is the reply subject with which core subscribers receive a message of a batch. No part stores such a message again.
+	copyReply = gate.BlockedSubject + "copy"
 )
 
 // Server connects an Ingester to the embedded server for one term of leadership. It is safe for concurrent use.
@@ -191,29 +193,7 @@ func (s *Server) Drain(ctx context.Context) error {
 	if err := s.commit(ctx); err != nil { // for the messages without a reply subject
 		return err
 	}
-	return s.awaitSent(ctx)
-}
-
-// awaitSent returns once the server has taken all earlier replies from the queue.
-func (s *Server) awaitSent(ctx context.Context) error {
-	conn := s.conn.Load()
-	inbox := internalPrefix + rand.Text()
-	received := sys.NewSignal()
-	if _, err := conn.Subscribe(inbox, func(*wire.Msg) { received.Notify() }); err != nil {
-		return err
-	}
-	if err := conn.Ping(ctx); err != nil {
-		return err
-	}
-	s.out.Send(Reply{Subject: []byte(inbox)})
-	select {
-	case <-received:
-		return nil
-	case <-conn.Done():
-		return conn.Err()
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	return awaitSent(ctx, s.conn.Load(), *s.out.queue.Load())
 }
 
 func (s *Server) commit(ctx context.Context) error {
@@ -300,7 +280,7 @@ func (s *Server) subscribe(ctx context.Context, conn *wire.Conn, subs map[source
 		if subs[src] != nil {
 			continue
 		}
-		sub, err := conn.Subscribe(src.subject, s.handler(src))
+		sub, err := conn.Subscribe(src.subject, s.handler(src, conn.ClientID()))
 		if err != nil {
 			return err
 		}
@@ -309,15 +289,39 @@ func (s *Server) subscribe(ctx context.Context, conn *wire.Conn, subs map[source
 	return conn.Ping(ctx)
 }
 
-func (s *Server) handler(src source) func(*wire.Msg) {
+func (s *Server) handler(src source, connection uint64) func(*wire.Msg) {
 	if src.shares {
-		return func(m *wire.Msg) { s.ingester.PublishShare(src.part, m, time.Now()) }
+		return func(m *wire.Msg) {
+			messages, err := batch.DecodeMessages(nil, m.Body)
+			if err != nil {
+				return
+			}
+			if src.part.Queue == geo.SoleQueue { // otherwise the gate's mapping hides a single publish from subscribers too
+				s.copyToSubscribers(messages, connection)
+			}
+			s.ingester.PublishShare(src.part, m, messages, time.Now())
+		}
 	}
 	prefix := []byte(src.prefix)
 	return func(m *wire.Msg) {
 		// A consumer that delivers to this subscription names another subject.
-		if subject, found := bytes.CutPrefix(m.Subject, prefix); found {
+		if subject, found := bytes.CutPrefix(m.Subject, prefix); found && string(m.Reply) != copyReply {
 			s.ingester.Publish(src.part, &wire.Msg{Subject: subject, Reply: m.Reply, Header: m.Header, Body: m.Body}, time.Now())
+		}
+	}
+}
+
+// copyToSubscribers passes the messages of a share to core subscribers. Only the leader's broker can tell whether there are any: at
+// the others, a route's subscription to a topic may stand for the leader alone.
+func (s *Server) copyToSubscribers(messages []batch.Message, connection uint64) {
+	queue := *s.out.queue.Load()
+	subscribed := false
+	for i, m := range messages {
+		if i == 0 || !bytes.Equal(m.Subject, messages[i-1].Subject) {
+			subscribed = queue.HasSubscriber(m.Subject, connection)
+		}
+		if subscribed {
+			queue.Send(string(m.Subject), "", copyReply, withoutTracing(m.Header), m.Body)
 		}
 	}
 }

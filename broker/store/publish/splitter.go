@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/gate"
 	"geomq/broker/server/wire"
 	"geomq/geo"
 	"geomq/geo/batch"
@@ -19,82 +21,95 @@ import (
 )
 
 const (
-	// defaultShareTimeout is below the 5 s after which NATS clients give up, so that they learn of the other shares.
-	defaultShareTimeout = 4 * time.Second
 	// maxPendingMessages limits the memory for results.
 	maxPendingMessages = 200_000
-	// maxSubject is the default limit of NATS for a protocol line. A longer subject could not be delivered everywhere.
-	maxSubject = 4 << 10
+	// maxTargets limits the cached subjects of queues, to which each change of a route adds.
+	maxTargets = 1 << 14
 )
 
-// Gate applies to the messages of a batch what the embedded server does with a single publish. Its methods must not block.
-//
-// The reply subject identifies the sender. A team's request arrives only through the relay of package tenants, which puts the
-// team's prefix before it. Other clients may publish to every topic, so a forged prefix could only remove rights.
-type Gate interface {
-	// Denied returns why the sender may not publish to a subject, or "".
-	Denied(reply, subject string) string
-	// Route returns the log that captures a subject. It reports false if there is none, or if its topic is blocked.
-	Route(subject string) (Route, bool)
-	// Broadcast passes a message to those core subscribers that would receive a single publish directly from the sender. It must
-	// keep streams from storing the message, as broker.Broadcaster does, and must not keep m.
-	Broadcast(reply string, part geo.CommitLog, m batch.Message)
+// Teams has the rights and the accounts of teams.
+type Teams interface {
+	// BatchPrefix returns the prefix at which the requests of this broker's teams arrive. The team's name follows it.
+	BatchPrefix() string
+	// Denied returns why a team may not publish to a subject of a log, or "".
+	Denied(team, subject string) string
+	// Inbox returns the prefix below which messages reach the subscribers in a team's account.
+	Inbox(team string) string
+	// Redirected reports whether those subscribers receive the team's messages to a subject from the log, instead of directly.
+	Redirected(team, subject string) bool
 }
 
-// Route describes the queues of this region's log.
-type Route struct {
-	Log    geo.LogName
-	Origin geo.Region
-	Spread geo.Spread
-	// Away lists the queues that messages without a key avoid, because they are closed or unreachable.
-	Away []geo.Queue
-}
-
-// queueOf returns the queue that package gate would choose. A message that may go to any queue goes to the one whose turn it is.
-func (r Route) queueOf(subject string, header []byte, turn int) geo.Queue {
-	if queue, keyed := r.Spread.Of(subject); keyed {
-		return queue
-	}
-	queue := geo.Queue(turn % r.Spread.Queues)
-	if r.Spread.Header != "" {
-		if key := entry.Value(header, r.Spread.Header); len(key) > 0 {
-			return r.Spread.OfKey(key)
-		}
-		if id := entry.Value(header, entry.MessageID); len(id) > 0 {
-			queue = r.Spread.OfKey(id)
-		}
-	}
-	for skipped := 0; skipped < r.Spread.Queues && slices.Contains(r.Away, queue); skipped++ {
-		queue = (queue + 1) % geo.Queue(r.Spread.Queues)
-	}
-	return queue
+// SplitterConfig configures a Splitter.
+type SplitterConfig struct {
+	Broker Broker
+	Region geo.Region
+	Gate   *gate.Gate
+	Teams  Teams
+	// Subject is where the requests of clients without a team arrive. In a cluster, each broker must map batch.Subject to a subject
+	// of its own, or all brokers would store each batch.
+	Subject string
 }
 
 // Splitter serves the requests of package batch on one broker. It sends each part's share of a request to the part's leader.
+// It is safe for concurrent use.
 type Splitter struct {
-	Broker Broker
-	Gate   Gate
-	// Subject is where the requests arrive. In a cluster, each broker must map batch.Subject to a subject of its own, or all
-	// brokers would store each batch.
-	Subject string
-	// Timeout limits the wait for a share, whose outcome is then unknown. It defaults to 4 s, and should exceed confirm.timeout.
-	Timeout time.Duration
+	cfg       SplitterConfig
+	conn      atomic.Pointer[splitterConn] // nil while it is not subscribed
+	forwarded atomic.Uint64
 }
+
+// NewSplitter returns a Splitter.
+func NewSplitter(cfg SplitterConfig) *Splitter { return &Splitter{cfg: cfg} }
 
 // Run serves until ctx is cancelled. Requests that are pending then, or when the connection is lost, get no reply.
-func (s Splitter) Run(ctx context.Context) {
-	s.Timeout = cmp.Or(s.Timeout, defaultShareTimeout)
-	s.Broker.stayConnected(ctx, sys.Task{Name: "receive batches"}, s.serve)
+func (s *Splitter) Run(ctx context.Context) {
+	s.cfg.Broker.stayConnected(ctx, sys.Task{Name: "receive batches"}, s.serve)
 }
 
-func (s Splitter) serve(ctx context.Context, conn *wire.Conn) error {
-	c := &splitterConn{Splitter: s, conn: conn, inbox: internalPrefix + rand.Text() + ".", shares: map[string]*share{}}
-	if _, err := conn.Subscribe(c.inbox+"*", c.receiveResults); err != nil {
+// Serving reports whether requests are received.
+func (s *Splitter) Serving() bool { return s.conn.Load() != nil }
+
+// Forwarded returns the number of messages that have been sent to leaders. The server counts only their requests.
+func (s *Splitter) Forwarded() uint64 { return s.forwarded.Load() }
+
+// Flush returns once the server has the replies to all requests whose shares it has answered so far.
+func (s *Splitter) Flush(ctx context.Context) error {
+	c := s.conn.Load()
+	if c == nil {
+		return nil
+	}
+	return awaitSent(ctx, c.conn, c.queue)
+}
+
+func (s *Splitter) serve(ctx context.Context, conn *wire.Conn) error {
+	queue, err := s.cfg.Broker.SendQueue()
+	if err != nil {
 		return err
 	}
-	if _, err := conn.Subscribe(s.Subject, c.receiveRequest); err != nil {
+	c := &splitterConn{
+		Splitter: s, conn: conn, queue: queue, inbox: internalPrefix + rand.Text() + ".",
+		targets: map[target]string{}, shares: map[string]*share{},
+	}
+	teams := s.cfg.Teams.BatchPrefix()
+	if _, err := conn.Subscribe(c.inbox+"*", func(m *wire.Msg) { c.complete(string(m.Subject), m) }); err != nil {
 		return err
 	}
+	if _, err := conn.Subscribe(s.cfg.Subject, func(m *wire.Msg) { c.receive("", m) }); err != nil {
+		return err
+	}
+	_, err = conn.Subscribe(teams+"*", func(m *wire.Msg) {
+		if len(m.Subject) > len(teams) && string(m.Subject[:len(teams)]) == teams { // a consumer's delivery names another subject
+			c.receive(string(m.Subject[len(teams):]), m)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := conn.Ping(ctx); err != nil {
+		return err
+	}
+	s.conn.Store(c)
+	defer s.conn.Store(nil)
 	select {
 	case <-conn.Done():
 		return conn.Err()
@@ -105,18 +120,26 @@ func (s Splitter) serve(ctx context.Context, conn *wire.Conn) error {
 
 // splitterConn is a Splitter's state for one connection. One goroutine forwards all shares on it, which keeps their order.
 type splitterConn struct {
-	Splitter
+	*Splitter
 	conn  *wire.Conn
+	queue SendQueue
 	inbox string
 
-	// Only receiveRequest uses these fields.
-	requests int
-	messages []batch.Message
-	body     []byte
+	// Only receive uses these fields.
+	requests           int
+	targets            map[target]string // the subjects for shares, which are expensive to derive
+	messages, selected []batch.Message
+	buf                []byte
 
 	mu      sync.Mutex        // guards the fields below, and the requests of the shares
 	shares  map[string]*share // the unanswered ones, by reply subject
 	pending int               // the number of messages in unanswered requests
+}
+
+// target is a queue of a log.
+type target struct {
+	route *gate.Route
+	queue geo.Queue
 }
 
 // splitRequest collects the results of a request.
@@ -130,17 +153,22 @@ type splitRequest struct {
 // share is the part of a request that goes to one queue.
 type share struct {
 	request   *splitRequest
+	target    target
 	part      geo.CommitLog
-	spread    geo.Spread
 	reply     string
 	positions []int // of its messages in the request
 }
 
-func (c *splitterConn) receiveRequest(m *wire.Msg) {
+// receive handles a request of a team, or of a client with all rights if team is empty.
+func (c *splitterConn) receive(team string, m *wire.Msg) {
 	if len(m.Reply) == 0 {
-		return // nothing identifies the sender, so a team would pass for a client with all rights
+		return
 	}
 	r := &splitRequest{reply: string(m.Reply)}
+	if len(m.Body) == 0 {
+		c.queue.Send(r.reply, "", "", nil, []byte(c.cfg.Region))
+		return
+	}
 	messages, err := batch.DecodeMessages(c.messages[:0], m.Body)
 	if err != nil {
 		c.respond(r.reply, []batch.Result{{Status: batch.Refused, Code: 400, Description: err.Error()}})
@@ -154,43 +182,47 @@ func (c *splitterConn) receiveRequest(m *wire.Msg) {
 		c.respond(r.reply, []batch.Result{resultOf("", 0, server.NewJSStreamTooManyRequestsError())})
 		return
 	}
-	shares := c.split(r, messages)
+	shares := c.split(team, r, messages)
 	if len(shares) == 0 {
 		c.respond(r.reply, r.results)
 		return
 	}
-	c.register(r, shares)
+	c.register(r, shares, timeoutOf(m.Header))
 	for _, sh := range shares {
-		selected := make([]batch.Message, len(sh.positions))
-		for i, position := range sh.positions {
-			selected[i] = messages[position]
-		}
-		c.body = batch.AppendMessages(c.body[:0], selected)
-		_ = c.conn.Publish(c.Broker.shareSubject(sh.part, sh.spread), sh.reply, nil, c.body) // it is no larger than the request
+		c.forward(sh, messages)
 	}
 }
 
-// split refuses messages, and divides the others into shares.
-func (c *splitterConn) split(r *splitRequest, messages []batch.Message) (shares []*share) {
+func timeoutOf(header []byte) time.Duration {
+	timeout, _ := time.ParseDuration(string(entry.Value(header, batch.TimeoutHeader))) // 0 if it is missing or invalid
+	return min(cmp.Or(max(timeout, 0), batch.DefaultTimeout), batch.MaxTimeout)
+}
+
+// split refuses messages, and divides the others into shares. All see the same routes, so a gate that opens meanwhile does not
+// let a message overtake one that it has refused.
+func (c *splitterConn) split(team string, r *splitRequest, messages []batch.Message) (shares []*share) {
 	c.requests++
 	r.results = make([]batch.Result, len(messages))
-	byPart := map[geo.CommitLog]*share{}
+	routes := c.cfg.Gate.Routes()
+	byTarget := map[target]*share{}
 	for i, m := range messages {
 		subject := string(m.Subject)
-		route, refusal := c.admit(r.reply, subject)
-		if refusal.Status == batch.Refused {
+		route, refusal := c.admit(routes, team, subject)
+		if route == nil {
 			r.results[i] = refusal
 			continue
 		}
-		id := geo.CommitLog{Log: route.Log, Origin: route.Origin, Queue: route.queueOf(subject, m.Header, c.requests)}
-		if !route.Spread.Several() { // otherwise the mapping hides a single publish from subscribers
-			m.Header = withoutTracing(m.Header)
-			c.Gate.Broadcast(r.reply, id, m)
+		if team != "" {
+			c.copyToTeam(team, subject, m)
 		}
-		sh := byPart[id]
+		to := target{route, route.QueueOf(subject, m.Header, c.requests)}
+		sh := byTarget[to]
 		if sh == nil {
-			sh = &share{request: r, part: id, spread: route.Spread, reply: c.inbox + strconv.Itoa(c.requests) + "-" + strconv.Itoa(len(shares))}
-			byPart[id] = sh
+			sh = &share{
+				request: r, target: to, part: geo.CommitLog{Log: route.Log, Origin: c.cfg.Region, Queue: to.queue},
+				reply: c.inbox + strconv.Itoa(c.requests) + "-" + strconv.Itoa(len(shares)),
+			}
+			byTarget[to] = sh
 			shares = append(shares, sh)
 		}
 		sh.positions = append(sh.positions, i)
@@ -198,23 +230,37 @@ func (c *splitterConn) split(r *splitRequest, messages []batch.Message) (shares 
 	return shares
 }
 
-// admit returns the route of a subject, or a refusal.
-func (c *splitterConn) admit(reply, subject string) (Route, batch.Result) {
+// admit returns the route of a subject, or nil and a refusal.
+func (c *splitterConn) admit(routes *gate.Routes, team, subject string) (*gate.Route, batch.Result) {
 	// ParseTopic excludes the subjects of NATS and geomq, which the server's permissions deny to clients.
-	if _, err := geo.ParseTopic(subject); err != nil || len(subject) > maxSubject || !server.IsValidPublishSubject(subject) {
-		return Route{}, batch.Result{Status: batch.Refused, Code: 400, Description: "the subject is invalid, too long, or reserved for NATS or geomq"}
+	if _, err := geo.ParseTopic(subject); err != nil || len(subject) > batch.MaxSubject || !server.IsValidPublishSubject(subject) {
+		return nil, batch.Result{Status: batch.Refused, Code: 400, Description: "the subject is invalid, too long, or reserved for NATS or geomq"}
 	}
-	if reason := c.Gate.Denied(reply, subject); reason != "" {
-		return Route{}, batch.Result{Status: batch.Refused, Code: 403, Description: reason}
+	route := routes.Of(subject)
+	if route == nil {
+		return nil, batch.Result{Status: batch.Refused, Code: batch.CodeNoLog, Description: "no log has this subject; publish the message by itself"}
 	}
-	route, found := c.Gate.Route(subject)
-	if !found {
-		return Route{}, noResponders
+	if team != "" {
+		if reason := c.cfg.Teams.Denied(team, subject); reason != "" {
+			return nil, batch.Result{Status: batch.Refused, Code: batch.CodeDenied, Description: reason}
+		}
+	}
+	if route.Blocked {
+		return nil, noResponders
 	}
 	return route, batch.Result{}
 }
 
-func (c *splitterConn) register(r *splitRequest, shares []*share) {
+// copyToTeam passes a team's message to the subscribers in its own account. The part's leader serves those in the logs' account.
+func (c *splitterConn) copyToTeam(team, subject string, m batch.Message) {
+	c.buf = append(c.buf[:0], c.cfg.Teams.Inbox(team)...)
+	c.buf = append(c.buf, subject...)
+	if c.queue.HasSubscriber(c.buf, c.conn.ClientID()) && !c.cfg.Teams.Redirected(team, subject) {
+		c.queue.Send(string(c.buf), "", "", withoutTracing(m.Header), m.Body)
+	}
+}
+
+func (c *splitterConn) register(r *splitRequest, shares []*share, timeout time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.pending += len(r.results)
@@ -222,14 +268,31 @@ func (c *splitterConn) register(r *splitRequest, shares []*share) {
 	for _, sh := range shares {
 		c.shares[sh.reply] = sh
 	}
-	r.timeout = time.AfterFunc(c.Timeout, func() {
+	r.timeout = time.AfterFunc(timeout, func() {
 		for _, sh := range shares {
 			c.complete(sh.reply, &wire.Msg{})
 		}
 	})
 }
 
-func (c *splitterConn) receiveResults(m *wire.Msg) { c.complete(string(m.Subject), m) }
+// forward sends a share of these messages to its part's leader.
+func (c *splitterConn) forward(sh *share, messages []batch.Message) {
+	subject := c.targets[sh.target]
+	if subject == "" {
+		if len(c.targets) == maxTargets {
+			clear(c.targets)
+		}
+		subject = sh.target.route.Relay + c.cfg.Broker.shareSubject(sh.part, sh.target.route.Spread)
+		c.targets[sh.target] = subject
+	}
+	c.selected = c.selected[:0]
+	for _, position := range sh.positions {
+		c.selected = append(c.selected, messages[position])
+	}
+	c.buf = batch.AppendMessages(c.buf[:0], c.selected)
+	c.forwarded.Add(uint64(len(sh.positions)))
+	_ = c.conn.Publish(subject, sh.reply, nil, c.buf) // it is no larger than the request
+}
 
 // complete records the first answer to a share, and replies to its request after the last share.
 func (c *splitterConn) complete(reply string, answer *wire.Msg) {
@@ -261,7 +324,7 @@ func (sh *share) resultsOf(answer *wire.Msg) []batch.Result {
 	if results, err := batch.DecodeResults(answer.Body, len(sh.positions)); err == nil {
 		return results
 	}
-	result := batch.Result{Status: batch.Unknown, Code: 504, Description: "the queue has not answered in time; retry with the same Nats-Msg-Id"}
+	result := batch.Result{Status: batch.Unknown, Code: batch.CodeTimeout, Description: "the queue has not answered in time; retry with the same Nats-Msg-Id"}
 	if status, _ := answer.Status(); status == 503 {
 		result = noResponders
 	} else if _, err := parseError(answer.Body); err != nil {
@@ -271,6 +334,7 @@ func (sh *share) resultsOf(answer *wire.Msg) []batch.Result {
 	return slices.Repeat([]batch.Result{result}, len(sh.positions))
 }
 
+// respond does not use the connection. It has geomq's rights, and the client has chosen the subject.
 func (c *splitterConn) respond(reply string, results []batch.Result) {
-	_ = c.conn.Publish(reply, "", nil, batch.AppendResults(nil, results)) // without a reply, the outcome is unknown
+	c.queue.Send(reply, "", "", nil, batch.AppendResults(nil, results))
 }

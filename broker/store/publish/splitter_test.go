@@ -17,48 +17,46 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// teamPrefix begins the reply subjects that the relay of package tenants gives the requests of a team.
-const teamPrefix = "geomq.to.shop."
+// testTeams has teams that may publish only to orders.
+type testTeams struct{}
 
-// testGate routes a subject to the log that its first token names. The team may publish only to orders.
-type testGate struct {
-	spread    geo.Spread // of the log EVENTS
-	away      []geo.Queue
-	broadcast chan string
-}
+func (testTeams) BatchPrefix() string         { return "geomq.batch.teams." }
+func (testTeams) Inbox(team string) string    { return "geomq.to." + team + "." }
+func (testTeams) Redirected(_, _ string) bool { return false }
 
-func (g *testGate) Denied(reply, subject string) string {
-	if strings.HasPrefix(reply, teamPrefix) && !strings.HasPrefix(subject, "orders.") {
-		return "team shop may not publish to " + subject
+func (testTeams) Denied(team, subject string) string {
+	if strings.HasPrefix(subject, "orders.") {
+		return ""
 	}
-	return ""
+	return "team " + team + " may not publish to " + subject
 }
 
-func (g *testGate) Route(subject string) (Route, bool) {
-	first, _, _ := strings.Cut(subject, ".")
-	route := Route{Log: geo.LogName(strings.ToUpper(first)), Origin: "us"}
-	if first == "events" {
-		route.Spread = g.spread
-		route.Away = g.away
+// runSplitter also opens three logs with one queue, and blocks a topic.
+func (d *deployment) runSplitter() *Splitter {
+	for _, name := range []string{"orders", "payments", "leaderless"} {
+		must.NoError(d.t, d.gate.Spread(geo.LogName(strings.ToUpper(name)), []geo.Topic{geo.Topic(name + ".>")}, geo.Spread{}))
 	}
-	return route, first != "blocked"
+	must.NoError(d.t, d.gate.Block([]geo.Topic{"blocked.>"}))
+	s := NewSplitter(SplitterConfig{Broker: d.broker, Region: "us", Gate: d.gate, Teams: testTeams{}, Subject: batch.Subject})
+	background(d.t, s.Run)
+	must.WaitFor(d.t, time.Second, "the Splitter", s.Serving)
+	return s
 }
 
-func (g *testGate) Broadcast(_ string, part geo.CommitLog, m batch.Message) {
-	if g.broadcast != nil {
-		g.broadcast <- fmt.Sprintf("%s %s %s", part, m.Header, m.Body)
-	}
+// requestOf returns a request that the Splitter answers within a timeout.
+func requestOf(timeout string, messages ...batch.Message) *nats.Msg {
+	return &nats.Msg{Subject: batch.Subject, Header: nats.Header{batch.TimeoutHeader: {timeout}}, Data: batch.AppendMessages(nil, messages)}
 }
 
-func (d *deployment) runSplitter(g *testGate, timeout time.Duration) {
-	background(d.t, Splitter{Broker: d.broker, Gate: g, Subject: batch.Subject, Timeout: timeout}.Run)
-	must.WaitFor(d.t, time.Second, "the Splitter", func() bool { return d.hasInterest(batch.Subject) })
+func (d *deployment) request(m *nats.Msg, count int) []batch.Result {
+	d.t.Helper()
+	reply := must.Get(d.nc.RequestMsgWithContext(d.timeout(), m))(d.t)
+	return must.Get(batch.DecodeResults(reply.Data, count))(d.t)
 }
 
 func (d *deployment) publishBatch(messages ...batch.Message) []batch.Result {
 	d.t.Helper()
-	reply := must.Get(d.nc.RequestWithContext(d.timeout(), batch.Subject, batch.AppendMessages(nil, messages)))(d.t)
-	return must.Get(batch.DecodeResults(reply.Data, len(messages)))(d.t)
+	return d.request(requestOf("1m", messages...), len(messages))
 }
 
 func wantResults(t *testing.T, results []batch.Result, want ...string) {
@@ -83,13 +81,13 @@ func TestBatchGoesToTheLeadersOfItsParts(t *testing.T) {
 	other.create(payments, logPart)
 	other.run()
 	must.NoError(t, runServer(t, other, d.broker, Config{}).Update(t.Context(), partOf(payments)))
-	d.runSplitter(&testGate{}, time.Hour)
+	d.runSplitter()
 
 	results := d.publishBatch(
 		message("orders.a", "a", "Nats-Msg-Id: 1"), message("payments.a", "b"), message("orders.b", "c", "Nats-TTL: 1h"), message("orders.b", "d"),
-		message("orders.a", "e", "Nats-Msg-Id: 1"), message("blocked.a", "f"), message("leaderless.a", "g"))
+		message("orders.a", "e", "Nats-Msg-Id: 1"), message("blocked.a", "f"), message("leaderless.a", "g"), message("other.a", "h"))
 	wantResults(t, results, "stored ORDERS@us/1", "stored PAYMENTS@us/1", "refused 400/10166", "stored ORDERS@us/2",
-		"duplicate ORDERS@us/1", "refused 503/0", "refused 503/0")
+		"duplicate ORDERS@us/1", "refused 503/0", "refused 503/0", "refused 404/0")
 	if got := slices.Concat(d.shard.bodies(orders), other.bodies(payments)); !slices.Equal(got, []string{"a", "d", "b"}) {
 		t.Errorf("stored %q", got)
 	}
@@ -97,9 +95,9 @@ func TestBatchGoesToTheLeadersOfItsParts(t *testing.T) {
 
 func TestBatchRefusesInvalidAndReservedSubjects(t *testing.T) {
 	d := newRunningDeployment(t)
-	d.runSplitter(&testGate{}, time.Hour)
+	d.runSplitter()
 	for _, subject := range []string{
-		"", "orders.", "orders.*", "orders.>", "orders.a b", "orders.a\r\n", "orders." + strings.Repeat("x", maxSubject),
+		"", "orders.", "orders.*", "orders.>", "orders.a b", "orders.a\r\n", "orders." + strings.Repeat("x", batch.MaxSubject),
 		"geomq.order.ORDERS", "GEOMQ.Q.a", "$JS.API.INFO",
 	} {
 		wantResults(t, d.publishBatch(message(subject, "a")), "refused 400/0")
@@ -114,7 +112,7 @@ func TestBatchChoosesTheQueueOfASinglePublish(t *testing.T) {
 			const away = 2
 			d := newRunningDeployment(t)
 			d.addQueues(spread, away)
-			d.runSplitter(&testGate{spread: spread, away: []geo.Queue{away}}, time.Hour)
+			d.runSplitter()
 			keyless := map[string]bool{}
 			for i := range 16 {
 				for _, name := range []string{"Key", "Nats-Msg-Id"} {
@@ -136,13 +134,14 @@ func TestBatchChoosesTheQueueOfASinglePublish(t *testing.T) {
 func TestOutdatedQueueAssignmentReachesNoQueue(t *testing.T) {
 	d := newRunningDeployment(t)
 	d.addQueues(geo.Spread{Queues: 4})
-	d.runSplitter(&testGate{spread: geo.Spread{Queues: 2}}, time.Hour)
+	d.runSplitter()
+	must.NoError(t, d.gate.Spread("EVENTS", []geo.Topic{"events.>"}, geo.Spread{Queues: 2}))
 	wantResults(t, d.publishBatch(message("events.a", "a")), "refused 503/0")
 }
 
 func TestPipelinedBatchesKeepTheirOrder(t *testing.T) {
 	d := newRunningDeployment(t)
-	d.runSplitter(&testGate{}, time.Hour)
+	d.runSplitter()
 	var want []string
 	for i := range 200 {
 		want = append(want, fmt.Sprint(i, "a"), fmt.Sprint(i, "b"))
@@ -157,32 +156,33 @@ func TestPipelinedBatchesKeepTheirOrder(t *testing.T) {
 
 func TestBatchNeedsTheSendersRights(t *testing.T) {
 	d := newRunningDeployment(t)
-	spread := geo.Spread{Queues: 1}
-	d.addQueues(spread)
+	d.addQueues(geo.Spread{Queues: 1})
 	d.shard.create(payments, logPart)
 	d.update(partOf(payments))
-	g := &testGate{spread: spread, broadcast: make(chan string, 10)}
-	d.runSplitter(g, time.Hour)
+	d.runSplitter()
+	agent := dial(t, d.nats, "agent")
+	defer agent.Close()
+	copies := make(chan string, 10)
+	for _, subject := range []string{"*.a", "geomq.to.shop.>"} {
+		must.Get(agent.Subscribe(subject, func(m *wire.Msg) { copies <- fmt.Sprintf("%s %s %s", m.Subject, m.Header, m.Body) }))(t)
+	}
 
-	relay := dial(t, d.nats, "agent")
-	defer relay.Close()
-	replies := make(chan *wire.Msg, 1)
-	must.Get(relay.Subscribe(teamPrefix+">", func(m *wire.Msg) { replies <- m.Clone() }))(t)
 	request := batch.AppendMessages(nil, []batch.Message{message("payments.a", "denied"), message("orders.a", "a", "Nats-Trace-Dest: traces")})
-	must.NoError(t, relay.Publish(batch.Subject, "", nil, request)) // the relay has no reply subject to mark
-	must.NoError(t, relay.Publish(batch.Subject, teamPrefix+"inbox", nil, request))
-	wantResults(t, must.Get(batch.DecodeResults((<-replies).Body, 2))(t), "refused 403/0", "stored ORDERS@us/1")
+	reply := must.Get(agent.Request(d.timeout(), testTeams{}.BatchPrefix()+"shop", nil, request))(t)
+	wantResults(t, must.Get(batch.DecodeResults(reply.Body, 2))(t), "refused 403/0", "stored ORDERS@us/1")
 	wantResults(t, d.publishBatch(message("payments.a", "b"), message("events.a", "c")), "stored PAYMENTS@us/1", "stored EVENTS-0@us/1")
 
 	// Subscribers receive the messages with one queue directly, as after a single publish.
-	for _, want := range []string{"ORDERS@us " + string(block("Nats-Trace-Dest: trace disabled")) + " a", "PAYMENTS@us  b"} {
-		if got := <-g.broadcast; got != want {
-			t.Errorf("broadcast %q, want %q", got, want)
-		}
+	must.NoError(t, agent.Ping(t.Context()))
+	untraced := string(block("Nats-Trace-Dest: trace disabled"))
+	var got []string
+	for len(copies) > 0 {
+		got = append(got, <-copies)
 	}
-	if len(g.broadcast) > 0 {
-		t.Errorf("also broadcast %q", <-g.broadcast)
+	if want := []string{"geomq.to.shop.orders.a " + untraced + " a", "orders.a " + untraced + " a", "payments.a  b"}; !slices.Equal(got, want) {
+		t.Errorf("subscribers have received %q, want %q", got, want)
 	}
+	d.wantAck("orders.b", 2) // no copy has been stored
 }
 
 func TestClientsCannotSendShares(t *testing.T) {
@@ -210,32 +210,41 @@ func TestUnknownOutcomeDiffersFromRefusal(t *testing.T) {
 	unavailable.Confirmer = refusing
 	d.shard.create(payments, logPart)
 	d.update(confirmed, unavailable)
-	d.runSplitter(&testGate{}, time.Hour)
+	d.runSplitter()
 	background(t, func(ctx context.Context) {
 		select {
 		case held := <-h.held:
+			if held.Messages != 2 {
+				t.Errorf("an acknowledgement of two messages counts %d", held.Messages)
+			}
 			held.Replace([]byte(refusal(504, 19421, "not confirmed in time")))
 		case <-ctx.Done():
 		}
 	})
-	wantResults(t, d.publishBatch(message("orders.a", "a"), message("payments.a", "b")), "unknown 504/19421", "refused 503/19420")
+	wantResults(t, d.publishBatch(message("orders.a", "a"), message("payments.a", "b"), message("orders.a", "c"), message("payments.a", "d")),
+		"unknown 504/19421", "refused 503/19420", "unknown 504/19421", "refused 503/19420")
+	if n := refusing.asked.Load(); n != 2 {
+		t.Errorf("a refusal of two messages counts %d", n)
+	}
 }
 
 func TestShareWithoutACommitTimesOutAsUnknown(t *testing.T) {
 	d := newDeployment(t, newTestShard(t))
-	d.runSplitter(&testGate{}, 10*time.Millisecond)
-	wantResults(t, d.publishBatch(message("orders.a", "a"), message("blocked.a", "b")), "unknown 504/0", "refused 503/0")
+	d.runSplitter()
+	wantResults(t, d.request(requestOf("10ms", message("orders.a", "a"), message("blocked.a", "b")), 2), "unknown 504/0", "refused 503/0")
 	d.shard.run()
 	d.wantAck("orders.a", 2)
 }
 
 func TestPendingBatchesAreBounded(t *testing.T) {
 	d := newDeployment(t, newTestShard(t))
-	d.runSplitter(&testGate{}, time.Hour)
+	d.runSplitter()
 	messages := make([]batch.Message, batch.MaxMessages) // one share, and refusals that wait for it
 	messages[0] = message("orders.a", "a")
+	request := requestOf("1m", messages...)
+	request.Reply = "inbox"
 	for range maxPendingMessages / batch.MaxMessages {
-		must.NoError(t, d.nc.PublishRequest(batch.Subject, "inbox", batch.AppendMessages(nil, messages)))
+		must.NoError(t, d.nc.PublishMsg(request))
 	}
 	wantResults(t, d.publishBatch(messages[0]), "refused 429/10167")
 	d.shard.run()

@@ -53,11 +53,8 @@ func (m *Manager) route(log configs.Log) error {
 		}
 	}
 	now, _ := m.Known(log.Name, m.Config.Region)
-	switch {
-	case !own || !m.known.route(log.Name, now.Number):
+	if !own || !m.known.route(log.Name, now.Number) {
 		return nil
-	case !spread.Several():
-		return m.Broker.Gate().Admit(log.Topics)
 	}
 	return m.Broker.Gate().Spread(log.Name, log.Topics, spread, away...)
 }

@@ -40,7 +40,7 @@ type queue struct {
 func (q *queue) Enabled() bool { return q.enabled.Load() }
 
 // Refusal implements publish.Confirmer.
-func (q *queue) Refusal() []byte {
+func (q *queue) Refusal(messages int) []byte {
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -48,7 +48,7 @@ func (q *queue) Refusal() []byte {
 	if cause == noObstacle {
 		return nil
 	}
-	q.refused++
+	q.refused += uint64(messages)
 	if cause == overloaded {
 		return q.errorReply(429, jserr.TooManyRequests, "%s refuses this attempt, because %d messages are waiting for other regions: retry shortly", q.id, len(q.tracker.held))
 	}
@@ -87,7 +87,9 @@ func (q *queue) update(change func(t *tracker, now time.Time)) {
 	change(&q.tracker, now)
 	q.enabled.Store(q.tracker.Enabled())
 	released, expired := q.tracker.advance(now)
-	q.timedOut += uint64(len(expired))
+	for _, ack := range expired {
+		q.timedOut += uint64(ack.Messages)
+	}
 	q.scheduleTimeout(now)
 	if q.tracker.needsCatchUp(now) {
 		q.recovered.Notify()
