@@ -20,6 +20,9 @@ const defaultMaxInFlight = 4000
 // example during a leader change, later messages that are already in flight may be stored first. Messages with the same
 // Key are never reordered, because each waits until the previous one is acknowledged.
 //
+// Messages that wait together travel in one request, and are acknowledged together. While many are in flight, a message may wait 1 ms
+// for others.
+//
 // Calls to done are made sequentially from one goroutine and must not wait for the Producer. If done is nil, Flush
 // returns the error.
 func (p *Producer) ProduceAsync(ctx context.Context, m Message, done func(Ack, error)) error {

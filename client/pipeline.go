@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/internal/logbatch"
 	"geomq/internal/sys"
 )
 
@@ -37,6 +38,10 @@ type pipeline struct {
 	waiting    []*asyncMessage // send queue, in order
 	sent       map[uint64]*asyncMessage
 	bytes      int // total body size of sent
+	batches    map[uint64]*sentBatch
+	// linger is not nil while messages wait for a batch to fill, and lingered is set when that time is over.
+	linger   <-chan time.Time
+	lingered bool
 	// queues has a key for each subject with an exclusive message in flight, and holds the messages that wait for it.
 	queues  map[string][]*asyncMessage
 	routes  []*route // by address
@@ -52,6 +57,7 @@ type asyncMessage struct {
 	hook          func(Ack, error) // returned by Hooks.Produce
 	number        uint64           // position in ProduceAsync call order
 	route         *route           // route of the last attempt
+	batch         *sentBatch       // in which it is in flight, or nil
 	sent          time.Time
 	exclusive     bool // later messages with the same subject wait for this one
 	indeterminate bool // may have been stored
@@ -62,8 +68,10 @@ type asyncMessage struct {
 // route is a connection and the inbox for its acknowledgements.
 type route struct {
 	*connection
-	at    int // index of the address
-	inbox string
+	at         int // index of the address
+	inbox      string
+	batches    *logbatch.Sender
+	unanswered int // batches
 	// lastReply is the time of the last reply. newestAcked is the send time of the newest message that has a reply.
 	lastReply, newestAcked time.Time
 }
@@ -80,6 +88,7 @@ func (pl *pipeline) start(p *Producer) {
 	pl.opened = make(chan *route, 1)
 	pl.wakeup = sys.NewSignal()
 	pl.sent = map[uint64]*asyncMessage{}
+	pl.batches = map[uint64]*sentBatch{}
 	pl.queues = map[string][]*asyncMessage{}
 	pl.routes = make([]*route, len(p.endpoints))
 	go pl.run()

@@ -14,6 +14,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/jserr"
+	"geomq/internal/logbatch"
 	"geomq/internal/sys"
 )
 
@@ -35,6 +36,7 @@ func (pl *pipeline) run() {
 		if len(pl.slots) == 0 {
 			tick = nil
 		}
+		pl.lingered = false
 		select {
 		case x := <-pl.submitted:
 			pl.take(x)
@@ -46,6 +48,9 @@ func (pl *pipeline) run() {
 			pl.resend() // the route being replaced may have been lost unnoticed
 			pl.opening, pl.routes[w.at] = false, w
 		case <-pl.wakeup:
+		case <-pl.linger:
+			pl.linger = nil
+			pl.lingered = true
 		case <-tick:
 			pl.expire(time.Now())
 		case <-ending:
@@ -84,18 +89,38 @@ func (pl *pipeline) send() {
 		if w == nil {
 			return
 		}
-		x := pl.waiting[0]
-		pl.waiting = pl.waiting[1:]
-		queued, busy := pl.queues[x.ack.Subject]
-		switch {
-		case busy && !x.exclusive:
-			pl.queues[x.ack.Subject] = insert(queued, x)
-			continue
-		case x.cfg.Key != nil && !busy:
-			pl.queues[x.ack.Subject], x.exclusive = nil, true
+		x := pl.first()
+		if x == nil {
+			return
+		}
+		if w.batchable(x) {
+			if pl.lingers() {
+				return
+			}
+			worthwhile := w.unanswered > 0 || len(pl.waiting) >= logbatch.MinMessages
+			if worthwhile && pl.sendBatch(w) {
+				continue
+			}
+		}
+		if w.unanswered > 0 { // a single publish could overtake those batches
+			return
 		}
 		pl.publish(x, w)
 	}
+}
+
+// first returns the first waiting message that need not wait for another with its subject, or nil. It leaves it in the send queue.
+func (pl *pipeline) first() *asyncMessage {
+	for len(pl.waiting) > 0 {
+		x := pl.waiting[0]
+		queued, busy := pl.queues[x.ack.Subject]
+		if !busy || x.exclusive {
+			return x
+		}
+		pl.waiting = pl.waiting[1:]
+		pl.queues[x.ack.Subject] = insert(queued, x)
+	}
+	return nil
 }
 
 // route returns the route to the active address, or nil while it is connecting.
@@ -120,6 +145,7 @@ func (pl *pipeline) open(at int) {
 		if err == nil {
 			w := &route{connection: conn, at: at, inbox: conn.nc.NewInbox() + ".", lastReply: time.Now()}
 			if _, err = conn.nc.ChanSubscribe(w.inbox+"*", pl.replies); err == nil {
+				w.batches = logbatch.NewSender(conn.nc, pl.p.cfg.AckTimeout)
 				pl.p.active.Store(int64(at))
 				pl.opened <- w
 				context.AfterFunc(conn.gone, pl.wakeup.Notify)
@@ -174,13 +200,27 @@ func inOrder(all []*asyncMessage) []*asyncMessage {
 
 func byNumber(a, b *asyncMessage) int { return cmp.Compare(a.number, b.number) }
 
-func (pl *pipeline) publish(x *asyncMessage, w *route) {
-	x.route, x.sent = w, time.Now()
+// addSent moves the message that first has returned from the send queue to those in flight.
+func (pl *pipeline) addSent(w *route, now time.Time) {
+	x := pl.waiting[0]
+	pl.waiting[0] = nil
+	pl.waiting = pl.waiting[1:]
+	if x.cfg.Key != nil && !x.exclusive {
+		pl.queues[x.ack.Subject] = nil
+		x.exclusive = true
+	}
+	x.route = w
+	x.sent = now
 	pl.sent[x.number] = x
 	pl.bytes += len(x.cfg.Body)
 	if len(x.cfg.Body) > largeMessageSize {
 		w.liveness.extend(x.cfg.AckTimeout)
 	}
+}
+
+// publish sends the message that first has returned by itself.
+func (pl *pipeline) publish(x *asyncMessage, w *route) {
+	pl.addSent(w, time.Now())
 	x.cfg.markRetry(x.indeterminate)
 	err := w.nc.PublishMsg(&nats.Msg{
 		Subject: x.ack.Subject, Reply: w.inbox + strconv.FormatUint(x.number, 36), Header: x.cfg.Header, Data: x.cfg.Body,
@@ -194,28 +234,45 @@ func (pl *pipeline) publish(x *asyncMessage, w *route) {
 func (pl *pipeline) removeSent(x *asyncMessage) {
 	delete(pl.sent, x.number)
 	pl.bytes -= len(x.cfg.Body)
+	if x.batch != nil {
+		pl.leaveBatch(x)
+	}
 }
 
 func (pl *pipeline) handleReply(m *nats.Msg) {
 	number, _ := strconv.ParseUint(m.Subject[strings.LastIndexByte(m.Subject, '.')+1:], 36, 64)
+	if b := pl.batches[number]; b != nil {
+		pl.handleResults(b, m)
+		return
+	}
 	x := pl.sent[number]
 	if x == nil {
 		return // abandoned or already resent
 	}
-	pl.removeSent(x)
-	w := x.route
-	w.lastReply = time.Now()
-	if x.sent.After(w.newestAcked) {
-		w.newestAcked = x.sent
-	}
+	pl.answered(x, time.Now())
 	answer, err := pl.acks.decode(m)
 	if err != nil {
 		pl.handleFailure(x, err)
 		return
 	}
-	x.ack.Stream = answer.Stream
-	x.ack.Offset = geo.Offset(answer.Sequence)
-	x.ack.Duplicate = answer.Duplicate
+	pl.acknowledge(x, answer.Stream, geo.Offset(answer.Sequence), answer.Duplicate)
+}
+
+// answered records that a message in flight has a reply.
+func (pl *pipeline) answered(x *asyncMessage, now time.Time) {
+	pl.removeSent(x)
+	w := x.route
+	w.lastReply = now
+	if x.sent.After(w.newestAcked) {
+		w.newestAcked = x.sent
+	}
+}
+
+func (pl *pipeline) acknowledge(x *asyncMessage, stream string, offset geo.Offset, duplicate bool) {
+	w := x.route
+	x.ack.Stream = stream
+	x.ack.Offset = offset
+	x.ack.Duplicate = duplicate
 	x.ack.RTT = w.lastReply.Sub(x.sent)
 	pl.p.recordAck(w.at, w.connection, x.ack)
 	pl.finish(x, nil)
@@ -271,6 +328,9 @@ func (pl *pipeline) expire(now time.Time) {
 		}
 	}
 	for _, x := range inOrder(late) {
+		if x.batch != nil && x.overdue(now) { // after a move to 0.5.0, a team's subscriber may receive the batches instead
+			x.route.batches.Disable()
+		}
 		pl.removeSent(x)
 		pl.handleFailure(x, nats.ErrTimeout)
 	}

@@ -212,6 +212,7 @@ func (c *PublishConfig) identify() (string, error) {
 	if c.Header == nil {
 		c.Header = map[string][]string{}
 	}
-	c.Header[entry.MessageID] = []string{id.String()}
-	return id.String(), nil
+	text := id.String()
+	c.Header[entry.MessageID] = []string{text}
+	return text, nil
 }

@@ -18,7 +18,7 @@ var layers = []struct{ name, dirs, imports string }{
 	{"dedupe", "dedupe", ""},
 	{"mirror", "mirror", "chunk dedupe"},
 	{"broker", "broker", "chunk dedupe"},
-	{"client", "client internal/logstream", "dedupe"},
+	{"client", "client internal/logbatch internal/logstream", "dedupe"},
 	{"api", "internal/admin/api", "mirror"},
 	{"admin", "internal/admin", "api mirror"},
 	{"service", "internal/node/service", "api broker configs dedupe mirror"},

@@ -15,8 +15,10 @@ import (
 
 	"geomq/client"
 	"geomq/geo"
+	"geomq/geo/batch"
 	"geomq/geo/entry"
 	"geomq/geo/jserr"
+	"geomq/internal/logbatch"
 )
 
 const (
@@ -42,6 +44,7 @@ type reply struct {
 // ones.
 type publishConn struct {
 	nc      *nats.Conn
+	batches *logbatch.Sender
 	prefix  string
 	replies chan<- reply
 	// lost receives the reason why the connection is unusable: it closed, or a publish was not permitted.
@@ -63,6 +66,7 @@ func dial(cfg *Config, url string, replies chan<- reply) (*publishConn, error) {
 		return nil, err
 	}
 	w.nc, w.prefix = nc, nc.NewInbox()+"."
+	w.batches = logbatch.NewSender(nc, cfg.AckWait)
 	sub, err := nc.Subscribe(w.prefix+"*.*", w.receive)
 	if err == nil {
 		err = sub.SetPendingLimits(-1, -1)
@@ -132,48 +136,83 @@ func (c *publishConn) handleAsyncError(err error) {
 	}
 }
 
-// send publishes a line with its ID. If keyHeader is not empty, that header carries the key.
-func (c *publishConn) send(p *pendingLine, attempt int64, id, keyHeader string) error {
-	m := nats.Msg{
-		Subject: p.subject,
-		Reply:   c.prefix + strconv.FormatInt(attempt, 10) + "." + strconv.FormatInt(p.serial, 10),
-		Header:  nats.Header{entry.MessageID: {id}},
-		Data:    p.body,
-	}
+// lineBreaks removes them from a header's value, as nats.go does.
+var lineBreaks = strings.NewReplacer("\r", " ", "\n", " ")
+
+// headerOf returns the header of a line with its ID. If keyHeader is not empty, that header carries the key.
+func headerOf(p *pendingLine, id, keyHeader string) nats.Header {
+	header := nats.Header{entry.MessageID: {id}}
 	if keyHeader != "" && p.key != "" {
-		m.Header[keyHeader] = []string{p.key}
+		header[keyHeader] = []string{lineBreaks.Replace(p.key)}
 	}
-	return c.nc.PublishMsg(&m)
+	return header
+}
+
+// inbox returns the reply subject for a line. That of a batch has the first line's, a hyphen, and the number of lines.
+func (c *publishConn) inbox(attempt, serial int64) string {
+	return c.prefix + strconv.FormatInt(attempt, 10) + "." + strconv.FormatInt(serial, 10)
+}
+
+// send publishes a line.
+func (c *publishConn) send(p *pendingLine, attempt int64, header nats.Header) error {
+	return c.nc.PublishMsg(&nats.Msg{Subject: p.subject, Reply: c.inbox(attempt, p.serial), Header: header, Data: p.body})
+}
+
+// sendBatch publishes the lines that have been added to c.batches. They must have consecutive serials.
+func (c *publishConn) sendBatch(attempt, first int64, lines int) error {
+	return c.batches.Send(c.inbox(attempt, first) + "-" + strconv.Itoa(lines))
 }
 
 func (c *publishConn) receive(msg *nats.Msg) {
-	a, ok := c.parse(msg)
-	if !ok {
-		return
-	}
-	select {
-	case <-c.done:
-	case c.replies <- a:
+	for _, a := range c.parse(msg) {
+		select {
+		case <-c.done:
+			return
+		case c.replies <- a:
+		}
 	}
 }
 
-// parse decodes a reply, and reports whether msg is one.
-func (c *publishConn) parse(msg *nats.Msg) (reply, bool) {
-	attempt, serial, ok := strings.Cut(strings.TrimPrefix(msg.Subject, c.prefix), ".")
+// parse returns the replies in a message.
+func (c *publishConn) parse(msg *nats.Msg) []reply {
+	attempt, rest, _ := strings.Cut(strings.TrimPrefix(msg.Subject, c.prefix), ".")
+	serial, lines, isBatch := strings.Cut(rest, "-")
 	var a reply
 	var err error
-	if a.attempt, err = strconv.ParseInt(attempt, 10, 64); err != nil || !ok {
-		return a, false
+	if a.attempt, err = strconv.ParseInt(attempt, 10, 64); err != nil {
+		return nil
 	}
 	if a.serial, err = strconv.ParseInt(serial, 10, 64); err != nil {
-		return a, false
+		return nil
 	}
-	if len(msg.Data) == 0 && msg.Header.Get("Status") == "503" {
+	switch {
+	case isBatch:
+		return c.parseBatch(msg, a, lines)
+	case len(msg.Data) == 0 && msg.Header.Get("Status") == "503":
 		a.err = jetstream.ErrNoStreamResponse
-		return a, true
+	default:
+		a.read(msg.Data)
 	}
-	a.read(msg.Data)
-	return a, true
+	return []reply{a}
+}
+
+// parseBatch omits the lines whose queue has not answered, so they time out like single publishes.
+func (c *publishConn) parseBatch(msg *nats.Msg, first reply, lines string) []reply {
+	count, err := strconv.Atoi(lines)
+	if err != nil || count < 1 || count > batch.MaxMessages {
+		return nil
+	}
+	replies := make([]reply, 0, count)
+	for i, result := range c.batches.Results(msg, count) {
+		a := reply{
+			serial: first.serial + int64(i), attempt: first.attempt,
+			stream: result.Stream, offset: result.Offset, duplicate: result.Status == batch.Duplicate, err: logbatch.Error(result),
+		}
+		if !errors.Is(a.err, nats.ErrTimeout) {
+			replies = append(replies, a)
+		}
+	}
+	return replies
 }
 
 // read decodes a JetStream acknowledgement.

@@ -58,6 +58,8 @@
 // at the first unacknowledged line. Publishing connections never reconnect automatically, so lines lost with a
 // connection are always resent before new ones.
 //
+// Lines that wait together travel in batches (package logbatch), unless the region runs 0.5.0 or the stream is not a log.
+//
 // # Failure
 //
 // Run waits up to Config.Patience for an unavailable broker. It then returns a *Stopped, which has the number of

@@ -45,6 +45,9 @@ func newFlight() *flight { return &flight{attempt: 1} }
 
 func (f *flight) len() int { return len(f.lines) }
 
+// unsent returns an upper bound for the lines that this attempt has yet to send.
+func (f *flight) unsent() int { return len(f.lines) - f.next }
+
 func (f *flight) add(line int, subject string, body []byte) *pendingLine {
 	p := &pendingLine{serial: f.base + int64(len(f.lines)), line: line, subject: subject, body: body}
 	f.lines = append(f.lines, p)

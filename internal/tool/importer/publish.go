@@ -8,9 +8,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/geo"
+	"geomq/internal/logbatch"
 )
 
 const (
@@ -220,14 +222,69 @@ func (r *run) stopAt(f Fault) {
 	}
 }
 
-// sendAll sends lines until none is left or the next one needs a search.
+// sendAll sends lines until none is left or the next one has to wait.
 func (r *run) sendAll() {
 	for {
 		now := time.Now()
-		if r.flight.peek() == nil || r.flight.needsSearch(now.Add(-r.target.window/2)) || !r.sendNext(now) {
+		p := r.sendable(now)
+		if p == nil {
+			return
+		}
+		r.batching = r.batching && r.flight.outstanding > 0
+		worthwhile := r.batching || (r.flight.unsent() >= logbatch.MinMessages && len(p.body) <= logbatch.MaxBody)
+		if worthwhile && r.target.isLog() && r.publishConn.batches.Enabled() {
+			sent, err := r.sendBatch(p, now)
+			if err != nil {
+				r.recovery.lost(now, err)
+				return
+			}
+			if sent {
+				continue
+			}
+		}
+		if r.batching || !r.sendNext(now) { // a single publish could overtake a batch
 			return
 		}
 	}
+}
+
+// sendable returns the next line, or nil if there is none or it needs a search.
+func (r *run) sendable(now time.Time) *pendingLine {
+	if r.flight.needsSearch(now.Add(-r.target.window / 2)) {
+		return nil
+	}
+	return r.flight.peek()
+}
+
+// sendBatch sends the next lines. It reports false if the first is too large for a batch.
+func (r *run) sendBatch(first *pendingLine, now time.Time) (sent bool, err error) {
+	lines := 0
+	for p := first; p != nil && p.serial == first.serial+int64(lines); p = r.sendable(now) {
+		if !r.publishConn.batches.Add(p.subject, r.headerOf(p), p.body) {
+			break
+		}
+		r.markSent(p, now)
+		lines++
+	}
+	if lines == 0 {
+		return false, nil
+	}
+	r.batching = true
+	return true, r.publishConn.sendBatch(r.flight.attempt, first.serial, lines)
+}
+
+func (r *run) headerOf(p *pendingLine) nats.Header {
+	return headerOf(p, r.id.of(p.line), r.target.keyHeader)
+}
+
+func (r *run) markSent(p *pendingLine, now time.Time) {
+	if r.flight.outstanding == 0 {
+		r.recovery.started(now)
+	}
+	if p.sends > 0 {
+		r.result.Resent++
+	}
+	r.flight.sent(now, r.end)
 }
 
 // sendNext sends one line, and reports whether it could.
@@ -236,14 +293,8 @@ func (r *run) sendNext(now time.Time) bool {
 	if p == nil {
 		return false
 	}
-	if r.flight.outstanding == 0 {
-		r.recovery.started(now)
-	}
-	if p.sends > 0 {
-		r.result.Resent++
-	}
-	r.flight.sent(now, r.end)
-	switch err := r.publishConn.send(p, r.flight.attempt, r.id.of(p.line), r.target.keyHeader); {
+	r.markSent(p, now)
+	switch err := r.publishConn.send(p, r.flight.attempt, r.headerOf(p)); {
 	case err == nil:
 		return true
 	case isPermanentRejection(err):

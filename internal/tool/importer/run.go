@@ -53,6 +53,8 @@ type run struct {
 	// dialled receives the new connection while dialling is set.
 	dialled  chan dialResult
 	dialling bool
+	// batching is set if some of the outstanding lines may be in a batch.
+	batching bool
 
 	target           target
 	input            *input

@@ -110,6 +110,9 @@ func queuesFor(ctx context.Context, js jetstream.JetStream, subject string) ([]*
 	return queues, nil
 }
 
+// isLog reports whether the target is a log, and not a client's own stream.
+func (t *target) isLog() bool { return strings.Contains(t.name, "@") }
+
 func (t *target) has(stream string) bool {
 	_, here := t.queues[stream]
 	_, previous := t.previous[stream]
