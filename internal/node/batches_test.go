@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"fmt"
 	"net"
 	"strings"
@@ -13,6 +14,7 @@ import (
 	"geomq/client"
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/tool/importer"
 )
@@ -125,5 +127,38 @@ func TestImportSendsBatchesInOrder(t *testing.T) {
 	})
 	if sent := dialer.publishes.Load(); err != nil || result.Published != count || result.Resent > 0 || sent > count/2 {
 		t.Errorf("%d publishes had the result %+v: %v", sent, result, err)
+	}
+}
+
+// A line without a key may be resent to another queue, which does not know its ID.
+func TestImportSearchesForKeylessLinesAfterAReconnect(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, batchLogs, "us-east")
+	js := w.client("us-east")
+	stored := func(ctx context.Context) (total uint64) {
+		for _, name := range []string{"ANY-0@us-east", "ANY-1@us-east"} {
+			total += must.Get(js.Stream(ctx, name))(t).CachedInfo().State.Msgs
+		}
+		return total
+	}
+	const count = 3000
+	dialer := countingDialer{deafAfter: 20_000}
+	imported := make(chan error, 1)
+	go func() {
+		_, err := importer.Run(t.Context(), importer.Config{
+			URL: js.Conn().ConnectedUrl(), Options: []nats.Option{nats.SetCustomDialer(&dialer)}, Input: jsonLines(count), Topic: "any.line",
+		})
+		imported <- err
+	}()
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		if n := stored(ctx); n < count {
+			return fmt.Errorf("%d lines are stored", n)
+		}
+		return nil
+	})
+	must.NoError(t, dialer.deaf.Load().Close())
+	must.NoError(t, <-imported)
+	if n := stored(t.Context()); n != count {
+		t.Errorf("%d lines are stored as %d messages", count, n)
 	}
 }

@@ -245,3 +245,9 @@ func isPermanentRejection(err error) bool {
 	}
 	return errors.Is(err, nats.ErrMaxPayload)
 }
+
+// isOutcomeUnknown reports whether a line that was rejected with err may be in the log nevertheless.
+func isOutcomeUnknown(err error) bool {
+	api, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && jserr.OutcomeUnknown(uint16(api.ErrorCode))
+}

@@ -39,8 +39,8 @@
 // adds every line again.
 //
 // A log with several queues deduplicates within each queue only. Lines with a key always go to the same queue. For
-// lines without one, the log is searched before any resend; a line that the broker stores after that search may be
-// stored twice.
+// lines without one, the log is searched before a line with an unknown outcome is resent; a line that the broker stores
+// after that search may be stored twice.
 //
 // Through a gateway, the topic may be routed to another region's log during a run. Unacknowledged lines are then
 // searched for in that region's replica of the previous log. Lines that had not been replicated end up in both logs

@@ -22,7 +22,9 @@ type pendingLine struct {
 	// attempt is the attempt that last sent the line, or 0.
 	attempt int64
 	refused bool // whether that attempt was rejected
-	settled bool
+	// maybeStored is set if that rejection leaves the outcome unknown.
+	maybeStored bool
+	settled     bool
 	// overtaken is set if a later line with the same subject is settled.
 	overtaken bool
 }
@@ -140,6 +142,15 @@ func (f *flight) rewind() {
 func (f *flight) needsSearch(dedupeCutoff time.Time) bool {
 	p := f.peek()
 	return p != nil && p.sends > 0 && p.absentAt.Before(dedupeCutoff)
+}
+
+// requireSearch makes needsSearch true for the lines of this attempt that may have been stored.
+func (f *flight) requireSearch() {
+	for _, p := range f.lines {
+		if p.attempt == f.attempt && (!p.refused || p.maybeStored) {
+			p.absentAt = time.Time{}
+		}
+	}
 }
 
 // first returns the first unsettled line, or nil.

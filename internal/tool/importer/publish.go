@@ -117,6 +117,9 @@ func (r *run) act(ctx context.Context) (again bool, err error) {
 		r.sendAll()
 		return false, nil
 	case rewind:
+		if r.target.keyless {
+			r.flight.requireSearch()
+		}
 		r.flight.rewind()
 	case sendOne:
 		r.sendNext(now)

@@ -46,6 +46,7 @@ func (r *run) reply(ctx context.Context, a reply) error {
 	case isPermanentRejection(a.err):
 		r.refused(p, a.err)
 	case r.flight.refuse(p, a.attempt):
+		p.maybeStored = isOutcomeUnknown(a.err)
 		// Only the first refusal of an attempt is checked: during an outage a whole window is refused.
 		if r.recovery.stage != settling && errors.Is(a.err, jetstream.ErrNoStreamResponse) {
 			if err := r.checkRight(ctx, p); err != nil {

@@ -32,6 +32,8 @@ type target struct {
 	limit int
 	// keyHeader is the header that partitions the log, if any.
 	keyHeader string
+	// keyless is set if a resent line may go to another queue.
+	keyless bool
 }
 
 // keylessDedupeWindow replaces the duplicate window for keyless lines in a log with several queues. A resent line may
@@ -66,6 +68,7 @@ func findTarget(ctx context.Context, nc *nats.Conn, js jetstream.JetStream, cfg 
 			t.name = logstream.LogOf(c.Name)
 			t.keyHeader = spread.Header
 			if _, keyed := spread.Of(subject); !keyed && (cfg.Key == "" || spread.Header == "") {
+				t.keyless = true
 				t.window = min(t.window, keylessDedupeWindow)
 			}
 		}
