@@ -23,6 +23,9 @@ func newSplitter(b *Broker) *publish.Splitter {
 	})
 }
 
+// Splitter returns the receiver of batches, which also takes those of this process.
+func (b *Broker) Splitter() *publish.Splitter { return b.splitter }
+
 // batchSubject returns where this broker receives the batches of its own clients. Permissions are checked after mapping, so it is
 // not below "geomq.".
 func (b *Broker) batchSubject() string {

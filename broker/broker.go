@@ -71,6 +71,7 @@ type Broker struct {
 
 	redirects tenants.Redirects // redirects for broadcast logs
 
+	localParts   *publish.LocalParts
 	splitter     *publish.Splitter
 	stopSplitter func() // set when the first server starts
 
@@ -107,6 +108,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	if err := b.convert(ctx); err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 	}
+	b.localParts = publish.NewLocalParts()
 	b.store = logstore.New(storeConfig(b))
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,

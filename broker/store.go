@@ -33,7 +33,7 @@ func storeConfig(b *Broker) logstore.Config {
 }
 
 func (b *Broker) publishAccess() publish.Broker {
-	return publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue}
+	return publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue, Local: b.localParts}
 }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.

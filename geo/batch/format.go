@@ -21,6 +21,14 @@ import (
 // refusal of the whole request. A broker refuses an unknown version in that way, in version 1.
 const version = 1
 
+// FrameSize is an upper bound for the bytes of a request besides its messages.
+const FrameSize = 3
+
+// Size returns an upper bound for the bytes of a message in a request.
+func (m Message) Size() int {
+	return 3*binary.MaxVarintLen32 + len(m.Subject) + len(m.Header) + len(m.Body)
+}
+
 // AppendMessages appends a request to dst. It must have between 1 and MaxMessages messages.
 func AppendMessages(dst []byte, messages []Message) []byte {
 	dst = appendFrame(dst, len(messages))

@@ -31,8 +31,8 @@ const (
 	// maxBytes limits a batch of several messages. A gateway that throttles a topic delays each 16 KiB by up to a second, and
 	// a producer gives up its connection after 3 s without a reply.
 	maxBytes = 30 << 10
-	// messageOverhead and requestOverhead are upper bounds for a message's lengths, and for a request's header and frame.
-	messageOverhead, requestOverhead = 12, 128
+	// requestOverhead is an upper bound for a request's header and frame.
+	requestOverhead = batch.FrameSize + 128
 	// probeInterval is the time before a broker is asked again whether it serves batches.
 	probeInterval = 2 * time.Second
 )
@@ -103,7 +103,9 @@ func (s *Sender) Add(subject string, header map[string][]string, body []byte) bo
 	start := len(s.text)
 	s.text = append(s.text, subject...)
 	s.text = appendHeader(s.text, header)
-	size := s.size + len(s.text) - start + len(body) + messageOverhead
+	end := start + len(subject)
+	m := batch.Message{Subject: s.text[start:end], Header: s.text[end:], Body: body}
+	size := s.size + m.Size()
 	limit := maxBytes // less than any max_payload
 	if len(s.messages) == 0 {
 		limit = int(s.nc.MaxPayload()) - requestOverhead
@@ -113,8 +115,7 @@ func (s *Sender) Add(subject string, header map[string][]string, body []byte) bo
 		return false
 	}
 	s.size = size
-	end := start + len(subject)
-	s.messages = append(s.messages, batch.Message{Subject: s.text[start:end], Header: s.text[end:], Body: body})
+	s.messages = append(s.messages, m)
 	return true
 }
 

@@ -10,6 +10,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/batch"
 	"geomq/geo/certs"
 	"geomq/geo/entry"
 	"geomq/geo/gossip"
@@ -148,6 +149,10 @@ func (r rocketMQNode) Groups(ctx context.Context) ([]api.Group, error) {
 
 func (r rocketMQNode) Login(user string) (string, []nats.Option) {
 	return r.shared.Broker.Login(user)
+}
+
+func (r rocketMQNode) Publish(team string, messages []batch.Message, done func([]batch.Result)) (abandon func()) {
+	return r.shared.Broker.Splitter().Publish(team, messages, done)
 }
 
 func (r rocketMQNode) Team(user string) *users.Team { return r.users.Now().TeamOf(user) }

@@ -32,6 +32,8 @@ type Broker struct {
 	Token func(purpose string) string
 	// SendQueue returns the queue for a Server's replies. While it fails, the Server receives no publishes.
 	SendQueue func() (SendQueue, error)
+	// Local is shared by the broker's Servers and its Splitter. It may be nil.
+	Local *LocalParts
 }
 
 // SendQueue sends messages in order, in the logs' account. It is implemented by embedded.Sender.

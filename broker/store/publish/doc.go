@@ -31,6 +31,8 @@
 // Core subscribers receive the same subject, header and body, but not the producer's reply subject. Unlike a single publish, a message
 // reaches those of the logs' account only if its part has an open leader.
 //
+// [Splitter.Publish] takes messages from the broker's own process. If that leads their part, [LocalParts] passes them on without a socket.
+//
 // # Differences from a standalone nats-server
 //
 //   - A new leader does not know the fast-ingest batches of its predecessor, and answers them with the error 10208.

@@ -59,7 +59,7 @@ type Ingester struct {
 // request is a message from a producer, or a share of a batch.
 type request struct {
 	wire.Msg
-	share   []batch.Message // the decoded body of a share
+	share   []batch.Message // the messages of a share, whose Msg has only a reply subject until it is cloned
 	arrived time.Time
 	own     bool // see Config.OwnInbox
 }
@@ -74,7 +74,8 @@ func (r *request) size() int {
 func (r *request) clone() *request {
 	c := &request{Msg: *r.Msg.Clone(), arrived: r.arrived, own: r.own}
 	if r.share != nil {
-		c.share, _ = batch.DecodeMessages(nil, c.Body) // it has been decoded before
+		c.Body = batch.AppendMessages(nil, r.share)
+		c.share, _ = batch.DecodeMessages(nil, c.Body) // it has just been encoded
 	}
 	return c
 }
@@ -108,10 +109,9 @@ func (in *Ingester) Publish(id geo.CommitLog, m *wire.Msg, now time.Time) {
 	in.receive(id, request{Msg: *m, arrived: now, own: own})
 }
 
-// PublishShare is like Publish for a request of package batch, whose messages a Splitter has checked and routed to this part.
-// They must be the decoded body of m.
-func (in *Ingester) PublishShare(id geo.CommitLog, m *wire.Msg, share []batch.Message, now time.Time) {
-	in.receive(id, request{Msg: *m, share: share, arrived: now})
+// PublishShare is like Publish for messages that a Splitter has checked and routed to this part. Their reply is that of package batch.
+func (in *Ingester) PublishShare(id geo.CommitLog, reply []byte, share []batch.Message, now time.Time) {
+	in.receive(id, request{Msg: wire.Msg{Reply: reply}, share: share, arrived: now})
 }
 
 func (in *Ingester) receive(id geo.CommitLog, received request) {

@@ -100,7 +100,7 @@ func (f *fixture) publish(body string, header ...string) { f.send("inbox", body,
 func (f *fixture) share(messages ...batch.Message) {
 	m := &wire.Msg{Reply: []byte("inbox"), Body: batch.AppendMessages(nil, messages)}
 	share, _ := batch.DecodeMessages(nil, m.Body)
-	f.PublishShare(orders, m, share, f.now)
+	f.PublishShare(orders, m.Reply, share, f.now)
 	clear(m.Body)
 }
 
@@ -648,7 +648,7 @@ func FuzzPublish(f *testing.F) {
 			fx.Publish(orders, &wire.Msg{Subject: []byte("orders.a"), Reply: []byte(reply), Header: header}, fx.now)
 		}
 		if share, err := batch.DecodeMessages(nil, header); err == nil {
-			fx.PublishShare(orders, &wire.Msg{Body: header}, share, fx.now)
+			fx.PublishShare(orders, nil, share, fx.now)
 		}
 		if !slices.Equal(header, original) {
 			t.Fatalf("the header has become %q", header)

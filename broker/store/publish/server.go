@@ -3,6 +3,7 @@ package publish
 import (
 	"bytes"
 	"context"
+	"iter"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -57,12 +58,13 @@ type source struct {
 type queueSender struct {
 	queue atomic.Pointer[SendQueue]
 	ready sys.Signal
+	local *LocalParts
 }
 
 func (s *queueSender) Notify() { s.ready.Notify() }
 
 func (s *queueSender) Send(r Reply) {
-	if queue := s.queue.Load(); queue != nil {
+	if queue := s.queue.Load(); queue != nil && !s.local.complete(r) {
 		(*queue).Send(string(r.Subject), "", "", r.Header, r.Body)
 	}
 	if r.Latency != nil {
@@ -74,6 +76,7 @@ func (s *queueSender) Send(r Reply) {
 func NewServer(w *shard.Writer, broker Broker, cfg Config, log *slog.Logger) *Server {
 	s := &Server{broker: broker, log: log, w: w, changed: sys.NewSignal(), stopped: make(chan struct{}), sources: map[geo.CommitLog][]source{}}
 	s.out.ready = sys.NewSignal()
+	s.out.local = broker.Local
 	s.ingester = NewIngester(w, &s.out, cfg)
 	return s
 }
@@ -220,6 +223,11 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	}
 	s.conn.Store(conn)
 	subs := map[source]*wire.Sub{}
+	defer func() {
+		for src := range subs {
+			s.broker.Local.remove(s, src)
+		}
+	}()
 	termEnded := s.w.Done()
 	for {
 		wanted, version := s.wanted()
@@ -271,6 +279,7 @@ func (s *Server) subscribe(ctx context.Context, conn *wire.Conn, subs map[source
 		if !wanted[src] {
 			obsolete = append(obsolete, sub)
 			delete(subs, src)
+			s.broker.Local.remove(s, src)
 		}
 	}
 	if err := conn.Drain(ctx, obsolete...); err != nil {
@@ -285,6 +294,7 @@ func (s *Server) subscribe(ctx context.Context, conn *wire.Conn, subs map[source
 			return err
 		}
 		subs[src] = sub
+		s.broker.Local.add(s, src, conn.ClientID())
 	}
 	return conn.Ping(ctx)
 }
@@ -296,10 +306,11 @@ func (s *Server) handler(src source, connection uint64) func(*wire.Msg) {
 			if err != nil {
 				return
 			}
-			if src.part.Queue == geo.SoleQueue { // otherwise the gate's mapping hides a single publish from subscribers too
-				s.copyToSubscribers(messages, connection)
+			queue := *s.out.queue.Load()
+			for copied := range s.subscribed(src.part, messages, connection) {
+				queue.Send(string(copied.Subject), "", copyReply, withoutTracing(copied.Header), copied.Body)
 			}
-			s.ingester.PublishShare(src.part, m, messages, time.Now())
+			s.ingester.PublishShare(src.part, m.Reply, messages, time.Now())
 		}
 	}
 	prefix := []byte(src.prefix)
@@ -311,17 +322,22 @@ func (s *Server) handler(src source, connection uint64) func(*wire.Msg) {
 	}
 }
 
-// copyToSubscribers passes the messages of a share to core subscribers. Only the leader's broker can tell whether there are any: at
-// the others, a route's subscription to a topic may stand for the leader alone.
-func (s *Server) copyToSubscribers(messages []batch.Message, connection uint64) {
-	queue := *s.out.queue.Load()
-	subscribed := false
-	for i, m := range messages {
-		if i == 0 || !bytes.Equal(m.Subject, messages[i-1].Subject) {
-			subscribed = queue.HasSubscriber(m.Subject, connection)
+// subscribed returns the messages of a share that core subscribers must receive. Only the leader's broker can tell which: at the
+// others, a route's subscription to a topic may stand for the leader alone.
+func (s *Server) subscribed(id geo.CommitLog, messages []batch.Message, connection uint64) iter.Seq[batch.Message] {
+	return func(yield func(batch.Message) bool) {
+		if id.Queue != geo.SoleQueue { // the gate's mapping hides a single publish from subscribers too
+			return
 		}
-		if subscribed {
-			queue.Send(string(m.Subject), "", copyReply, withoutTracing(m.Header), m.Body)
+		queue := *s.out.queue.Load()
+		subscribed := false
+		for i, m := range messages {
+			if i == 0 || !bytes.Equal(m.Subject, messages[i-1].Subject) {
+				subscribed = queue.HasSubscriber(m.Subject, connection)
+			}
+			if subscribed && !yield(m) {
+				return
+			}
 		}
 	}
 }

@@ -1,9 +1,11 @@
 package publish
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"crypto/rand"
+	"maps"
 	"slices"
 	"strconv"
 	"sync"
@@ -53,15 +55,40 @@ type SplitterConfig struct {
 // Splitter serves the requests of package batch on one broker. It sends each part's share of a request to the part's leader.
 // It is safe for concurrent use.
 type Splitter struct {
-	cfg       SplitterConfig
-	conn      atomic.Pointer[splitterConn] // nil while it is not subscribed
+	cfg   SplitterConfig
+	inbox string
+	conn  atomic.Pointer[splitterConn] // nil while it is not subscribed
+
+	requests  atomic.Int64
 	forwarded atomic.Uint64
+
+	mu         sync.Mutex        // guards the fields below, and the requests of the shares
+	targets    map[target]string // the subjects for shares, which are expensive to derive
+	lastNumber uint64
+	shares     map[uint64]*share     // the unanswered ones, by number
+	published  map[geo.CommitLog]int // how many of them have been sent on the connection
+	pending    int                   // the number of messages in unanswered requests
+}
+
+// splitterConn is a Splitter's access to a running server.
+type splitterConn struct {
+	*wire.Conn
+	queue SendQueue
 }
 
 // NewSplitter returns a Splitter.
-func NewSplitter(cfg SplitterConfig) *Splitter { return &Splitter{cfg: cfg} }
+func NewSplitter(cfg SplitterConfig) *Splitter {
+	s := &Splitter{
+		cfg: cfg, inbox: internalPrefix + rand.Text() + ".",
+		targets: map[target]string{}, shares: map[uint64]*share{}, published: map[geo.CommitLog]int{},
+	}
+	if local := cfg.Broker.Local; local != nil {
+		local.splitter = s
+	}
+	return s
+}
 
-// Run serves until ctx is cancelled. Requests that are pending then, or when the connection is lost, get no reply.
+// Run serves until ctx is cancelled. The outcome of the shares that are unanswered then, or when the connection is lost, is unknown.
 func (s *Splitter) Run(ctx context.Context) {
 	s.cfg.Broker.stayConnected(ctx, sys.Task{Name: "receive batches"}, s.serve)
 }
@@ -78,7 +105,7 @@ func (s *Splitter) Flush(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	return awaitSent(ctx, c.conn, c.queue)
+	return awaitSent(ctx, c.Conn, c.queue)
 }
 
 func (s *Splitter) serve(ctx context.Context, conn *wire.Conn) error {
@@ -86,20 +113,18 @@ func (s *Splitter) serve(ctx context.Context, conn *wire.Conn) error {
 	if err != nil {
 		return err
 	}
-	c := &splitterConn{
-		Splitter: s, conn: conn, queue: queue, inbox: internalPrefix + rand.Text() + ".",
-		targets: map[target]string{}, shares: map[string]*share{},
-	}
-	teams := s.cfg.Teams.BatchPrefix()
-	if _, err := conn.Subscribe(c.inbox+"*", func(m *wire.Msg) { c.complete(string(m.Subject), m) }); err != nil {
+	c := &splitterConn{conn, queue}
+	teams := []byte(s.cfg.Teams.BatchPrefix())
+	if _, err := conn.Subscribe(s.inbox+"*", s.receiveResults); err != nil {
 		return err
 	}
-	if _, err := conn.Subscribe(s.cfg.Subject, func(m *wire.Msg) { c.receive("", m) }); err != nil {
+	if _, err := conn.Subscribe(s.cfg.Subject, func(m *wire.Msg) { s.receive(c, "", m) }); err != nil {
 		return err
 	}
-	_, err = conn.Subscribe(teams+"*", func(m *wire.Msg) {
-		if len(m.Subject) > len(teams) && string(m.Subject[:len(teams)]) == teams { // a consumer's delivery names another subject
-			c.receive(string(m.Subject[len(teams):]), m)
+	_, err = conn.Subscribe(string(teams)+"*", func(m *wire.Msg) {
+		// A consumer that delivers to this subscription names another subject.
+		if team, found := bytes.CutPrefix(m.Subject, teams); found {
+			s.receive(c, string(team), m)
 		}
 	})
 	if err != nil {
@@ -109,7 +134,7 @@ func (s *Splitter) serve(ctx context.Context, conn *wire.Conn) error {
 		return err
 	}
 	s.conn.Store(c)
-	defer s.conn.Store(nil)
+	defer s.disconnected()
 	select {
 	case <-conn.Done():
 		return conn.Err()
@@ -118,22 +143,12 @@ func (s *Splitter) serve(ctx context.Context, conn *wire.Conn) error {
 	}
 }
 
-// splitterConn is a Splitter's state for one connection. One goroutine forwards all shares on it, which keeps their order.
-type splitterConn struct {
-	*Splitter
-	conn  *wire.Conn
-	queue SendQueue
-	inbox string
-
-	// Only receive uses these fields.
-	requests           int
-	targets            map[target]string // the subjects for shares, which are expensive to derive
-	messages, selected []batch.Message
-	buf                []byte
-
-	mu      sync.Mutex        // guards the fields below, and the requests of the shares
-	shares  map[string]*share // the unanswered ones, by reply subject
-	pending int               // the number of messages in unanswered requests
+func (s *Splitter) disconnected() {
+	s.conn.Store(nil)
+	s.mu.Lock()
+	unanswered := slices.Collect(maps.Values(s.shares))
+	s.mu.Unlock()
+	s.abandon(unanswered)
 }
 
 // target is a queue of a log.
@@ -144,94 +159,141 @@ type target struct {
 
 // splitRequest collects the results of a request.
 type splitRequest struct {
-	reply      string
-	results    []batch.Result
-	unanswered int // shares
-	timeout    *time.Timer
+	team string // empty for a sender with all rights
+	// local is set if shares may bypass the connection. Those of a client may not, because they would overtake its single publishes.
+	local   bool
+	done    func([]batch.Result)
+	results []batch.Result
+	shares  []*share
+
+	unanswered int         // shares
+	timeout    *time.Timer // may be nil
 }
 
-// share is the part of a request that goes to one queue.
+// share is a part of a request that goes to one queue.
 type share struct {
 	request   *splitRequest
 	target    target
 	part      geo.CommitLog
-	reply     string
 	positions []int // of its messages in the request
+	size      int   // an upper bound for its encoding
+
+	// register sets these fields.
+	number  uint64
+	subject string
+
+	published bool // it counts in Splitter.published
 }
 
-// receive handles a request of a team, or of a client with all rights if team is empty.
-func (c *splitterConn) receive(team string, m *wire.Msg) {
-	if len(m.Reply) == 0 {
+// Publish is like a request of a client in team, or of one with all rights if team is empty. It takes any number of messages, and does
+// not keep them. The messages of one goroutine's calls are stored in order. The caller must limit the unanswered messages.
+//
+// It calls done once, possibly before it returns. done must not block. There is no timeout, but abandon gives the unanswered
+// messages the status batch.Unknown.
+func (s *Splitter) Publish(team string, messages []batch.Message, done func([]batch.Result)) (abandon func()) {
+	c := s.conn.Load()
+	if c == nil {
+		done(slices.Repeat([]batch.Result{noResponders}, len(messages)))
+		return func() {}
+	}
+	r := &splitRequest{team: team, local: true, done: done}
+	s.publish(c, r, messages, 0)
+	return func() { s.abandon(r.shares) }
+}
+
+// receive handles the request of a client.
+func (s *Splitter) receive(c *splitterConn, team string, m *wire.Msg) {
+	reply := string(m.Reply)
+	if reply == "" {
 		return
 	}
-	r := &splitRequest{reply: string(m.Reply)}
+	// The connection has geomq's rights, and the client has chosen the subject, so replies use the queue.
 	if len(m.Body) == 0 {
-		c.queue.Send(r.reply, "", "", nil, []byte(c.cfg.Region))
+		c.queue.Send(reply, "", "", nil, []byte(s.cfg.Region))
 		return
 	}
-	messages, err := batch.DecodeMessages(c.messages[:0], m.Body)
+	respond := func(results []batch.Result) { c.queue.Send(reply, "", "", nil, batch.AppendResults(nil, results)) }
+	messages, err := batch.DecodeMessages(nil, m.Body)
 	if err != nil {
-		c.respond(r.reply, []batch.Result{{Status: batch.Refused, Code: 400, Description: err.Error()}})
+		respond([]batch.Result{{Status: batch.Refused, Code: 400, Description: err.Error()}})
 		return
 	}
-	c.messages = messages
-	c.mu.Lock()
-	overloaded := c.pending >= maxPendingMessages
-	c.mu.Unlock()
+	s.mu.Lock()
+	overloaded := s.pending >= maxPendingMessages
+	s.mu.Unlock()
 	if overloaded {
-		c.respond(r.reply, []batch.Result{resultOf("", 0, server.NewJSStreamTooManyRequestsError())})
+		respond([]batch.Result{resultOf("", 0, server.NewJSStreamTooManyRequestsError())})
 		return
 	}
-	shares := c.split(team, r, messages)
-	if len(shares) == 0 {
-		c.respond(r.reply, r.results)
-		return
-	}
-	c.register(r, shares, timeoutOf(m.Header))
-	for _, sh := range shares {
-		c.forward(sh, messages)
-	}
+	timeout, _ := time.ParseDuration(string(entry.Value(m.Header, batch.TimeoutHeader))) // 0 if it is missing or invalid
+	timeout = cmp.Or(max(timeout, 0), batch.DefaultTimeout)
+	s.publish(c, &splitRequest{team: team, done: respond}, messages, min(timeout, batch.MaxTimeout))
 }
 
-func timeoutOf(header []byte) time.Duration {
-	timeout, _ := time.ParseDuration(string(entry.Value(header, batch.TimeoutHeader))) // 0 if it is missing or invalid
-	return min(cmp.Or(max(timeout, 0), batch.DefaultTimeout), batch.MaxTimeout)
+// publish serves a request, without a timeout if that is 0.
+func (s *Splitter) publish(c *splitterConn, r *splitRequest, messages []batch.Message, timeout time.Duration) {
+	s.split(c, r, messages)
+	if len(r.shares) == 0 {
+		r.done(r.results)
+		return
+	}
+	s.register(r, timeout)
+	for _, sh := range r.shares {
+		selected := messages
+		if len(sh.positions) < len(messages) {
+			selected = make([]batch.Message, len(sh.positions))
+			for i, position := range sh.positions {
+				selected[i] = messages[position]
+			}
+		}
+		s.forward(c, sh, selected)
+	}
 }
 
 // split refuses messages, and divides the others into shares. All see the same routes, so a gate that opens meanwhile does not
 // let a message overtake one that it has refused.
-func (c *splitterConn) split(team string, r *splitRequest, messages []batch.Message) (shares []*share) {
-	c.requests++
+func (s *Splitter) split(c *splitterConn, r *splitRequest, messages []batch.Message) {
 	r.results = make([]batch.Result, len(messages))
-	routes := c.cfg.Gate.Routes()
-	byTarget := map[target]*share{}
+	turn := int(s.requests.Add(1))
+	routes := s.cfg.Gate.Routes()
+	maxSize := int(c.MaxPayload())
+	open := map[target]*share{}
+	var subject string
+	var to target
+	var refusal batch.Result
 	for i, m := range messages {
-		subject := string(m.Subject)
-		route, refusal := c.admit(routes, team, subject)
-		if route == nil {
+		newSubject := i == 0 || string(m.Subject) != subject
+		if newSubject {
+			subject = string(m.Subject)
+			to.route, refusal = s.admit(routes, r.team, subject)
+		}
+		if to.route == nil {
 			r.results[i] = refusal
 			continue
 		}
-		if team != "" {
-			c.copyToTeam(team, subject, m)
+		if newSubject || to.route.Spread.Header != "" {
+			to.queue = to.route.QueueOf(subject, m.Header, turn)
 		}
-		to := target{route, route.QueueOf(subject, m.Header, c.requests)}
-		sh := byTarget[to]
-		if sh == nil {
-			sh = &share{
-				request: r, target: to, part: geo.CommitLog{Log: route.Log, Origin: c.cfg.Region, Queue: to.queue},
-				reply: c.inbox + strconv.Itoa(c.requests) + "-" + strconv.Itoa(len(shares)),
-			}
-			byTarget[to] = sh
-			shares = append(shares, sh)
+		if batch.FrameSize+m.Size() > maxSize { // a log's own limit is lower
+			r.results[i] = resultOf("", 0, server.NewJSStreamMessageExceedsMaximumError())
+			continue
+		}
+		if r.team != "" && s.copyToTeam(c, r.team, subject, m) {
+			r.local = false // see LocalParts.publish
+		}
+		sh := open[to]
+		if sh == nil || len(sh.positions) == batch.MaxMessages || sh.size+m.Size() > maxSize {
+			sh = &share{request: r, target: to, part: geo.CommitLog{Log: to.route.Log, Origin: s.cfg.Region, Queue: to.queue}, size: batch.FrameSize}
+			open[to] = sh
+			r.shares = append(r.shares, sh)
 		}
 		sh.positions = append(sh.positions, i)
+		sh.size += m.Size()
 	}
-	return shares
 }
 
 // admit returns the route of a subject, or nil and a refusal.
-func (c *splitterConn) admit(routes *gate.Routes, team, subject string) (*gate.Route, batch.Result) {
+func (s *Splitter) admit(routes *gate.Routes, team, subject string) (*gate.Route, batch.Result) {
 	// ParseTopic excludes the subjects of NATS and geomq, which the server's permissions deny to clients.
 	if _, err := geo.ParseTopic(subject); err != nil || len(subject) > batch.MaxSubject || !server.IsValidPublishSubject(subject) {
 		return nil, batch.Result{Status: batch.Refused, Code: 400, Description: "the subject is invalid, too long, or reserved for NATS or geomq"}
@@ -241,7 +303,7 @@ func (c *splitterConn) admit(routes *gate.Routes, team, subject string) (*gate.R
 		return nil, batch.Result{Status: batch.Refused, Code: batch.CodeNoLog, Description: "no log has this subject; publish the message by itself"}
 	}
 	if team != "" {
-		if reason := c.cfg.Teams.Denied(team, subject); reason != "" {
+		if reason := s.cfg.Teams.Denied(team, subject); reason != "" {
 			return nil, batch.Result{Status: batch.Refused, Code: batch.CodeDenied, Description: reason}
 		}
 	}
@@ -251,58 +313,99 @@ func (c *splitterConn) admit(routes *gate.Routes, team, subject string) (*gate.R
 	return route, batch.Result{}
 }
 
-// copyToTeam passes a team's message to the subscribers in its own account. The part's leader serves those in the logs' account.
-func (c *splitterConn) copyToTeam(team, subject string, m batch.Message) {
-	c.buf = append(c.buf[:0], c.cfg.Teams.Inbox(team)...)
-	c.buf = append(c.buf, subject...)
-	if c.queue.HasSubscriber(c.buf, c.conn.ClientID()) && !c.cfg.Teams.Redirected(team, subject) {
-		c.queue.Send(string(c.buf), "", "", withoutTracing(m.Header), m.Body)
+// copyToTeam passes a team's message to the subscribers in its own account, and reports whether there are any. The part's leader
+// serves those in the logs' account.
+func (s *Splitter) copyToTeam(c *splitterConn, team, subject string, m batch.Message) bool {
+	inbox := s.cfg.Teams.Inbox(team) + subject
+	if !c.queue.HasSubscriber([]byte(inbox), c.ClientID()) || s.cfg.Teams.Redirected(team, subject) {
+		return false
 	}
+	c.queue.Send(inbox, "", "", withoutTracing(m.Header), m.Body)
+	return true
 }
 
-func (c *splitterConn) register(r *splitRequest, shares []*share, timeout time.Duration) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.pending += len(r.results)
-	r.unanswered = len(shares)
-	for _, sh := range shares {
-		c.shares[sh.reply] = sh
-	}
-	r.timeout = time.AfterFunc(timeout, func() {
-		for _, sh := range shares {
-			c.complete(sh.reply, &wire.Msg{})
+func (s *Splitter) register(r *splitRequest, timeout time.Duration) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.pending += len(r.results)
+	r.unanswered = len(r.shares)
+	for _, sh := range r.shares {
+		sh.subject = s.targets[sh.target]
+		if sh.subject == "" {
+			if len(s.targets) == maxTargets {
+				clear(s.targets)
+			}
+			sh.subject = s.cfg.Broker.shareSubject(sh.part, sh.target.route.Spread)
+			s.targets[sh.target] = sh.subject
 		}
-	})
+		s.lastNumber++
+		sh.number = s.lastNumber
+		s.shares[sh.number] = sh
+	}
+	if timeout > 0 {
+		r.timeout = time.AfterFunc(timeout, func() { s.abandon(r.shares) })
+	}
 }
 
-// forward sends a share of these messages to its part's leader.
-func (c *splitterConn) forward(sh *share, messages []batch.Message) {
-	subject := c.targets[sh.target]
-	if subject == "" {
-		if len(c.targets) == maxTargets {
-			clear(c.targets)
-		}
-		subject = sh.target.route.Relay + c.cfg.Broker.shareSubject(sh.part, sh.target.route.Spread)
-		c.targets[sh.target] = subject
-	}
-	c.selected = c.selected[:0]
-	for _, position := range sh.positions {
-		c.selected = append(c.selected, messages[position])
-	}
-	c.buf = batch.AppendMessages(c.buf[:0], c.selected)
-	c.forwarded.Add(uint64(len(sh.positions)))
-	_ = c.conn.Publish(subject, sh.reply, nil, c.buf) // it is no larger than the request
-}
+var shareBuffers = sync.Pool{New: func() any { return new([]byte) }}
 
-// complete records the first answer to a share, and replies to its request after the last share.
-func (c *splitterConn) complete(reply string, answer *wire.Msg) {
-	c.mu.Lock()
-	sh := c.shares[reply]
-	if sh == nil {
-		c.mu.Unlock()
+// forward sends the messages of a share to its part's leader.
+func (s *Splitter) forward(c *splitterConn, sh *share, messages []batch.Message) {
+	s.forwarded.Add(uint64(len(messages)))
+	s.mu.Lock()
+	// When this broker has just become the leader, earlier shares may still be on their way through the server.
+	local := sh.request.local && s.published[sh.part] == 0
+	s.mu.Unlock()
+	if local && s.cfg.Broker.Local.publish(sh.subject, sh.number, messages) {
 		return
 	}
-	delete(c.shares, reply)
+
+	s.mu.Lock()
+	if s.shares[sh.number] != nil { // otherwise it has been abandoned
+		sh.published = true
+		s.published[sh.part]++
+	}
+	s.mu.Unlock()
+	body := shareBuffers.Get().(*[]byte)
+	defer shareBuffers.Put(body)
+	*body = batch.AppendMessages((*body)[:0], messages)
+	reply := appendShareReply([]byte(s.inbox), sh.number)
+	if c.Publish(sh.target.route.Relay+sh.subject, string(reply), nil, *body) != nil {
+		s.complete(sh.number, &wire.Msg{})
+	}
+}
+
+func appendShareReply(inbox []byte, number uint64) []byte {
+	return strconv.AppendUint(inbox, number, 10)
+}
+
+func (s *Splitter) receiveResults(m *wire.Msg) {
+	token := m.Subject[bytes.LastIndexByte(m.Subject, '.')+1:]
+	number, _ := strconv.ParseUint(string(token), 10, 64) // no share has the number 0
+	s.complete(number, m)
+}
+
+func (s *Splitter) abandon(shares []*share) {
+	for _, sh := range shares {
+		s.complete(sh.number, &wire.Msg{})
+	}
+}
+
+// complete records the first answer to a share, and finishes its request after the last share.
+func (s *Splitter) complete(number uint64, answer *wire.Msg) {
+	s.mu.Lock()
+	sh := s.shares[number]
+	if sh == nil {
+		s.mu.Unlock()
+		return
+	}
+	delete(s.shares, number)
+	if sh.published {
+		s.published[sh.part]--
+		if s.published[sh.part] == 0 {
+			delete(s.published, sh.part)
+		}
+	}
 	r := sh.request
 	for i, result := range sh.resultsOf(answer) {
 		r.results[sh.positions[i]] = result
@@ -310,16 +413,19 @@ func (c *splitterConn) complete(reply string, answer *wire.Msg) {
 	r.unanswered--
 	complete := r.unanswered == 0
 	if complete {
+		s.pending -= len(r.results)
+	}
+	s.mu.Unlock()
+	if !complete {
+		return
+	}
+	if r.timeout != nil {
 		r.timeout.Stop()
-		c.pending -= len(r.results)
 	}
-	c.mu.Unlock()
-	if complete {
-		c.respond(r.reply, r.results)
-	}
+	r.done(r.results)
 }
 
-// resultsOf interprets the answer to a share: its results, the error of a single publish, or nothing after a timeout.
+// resultsOf interprets the answer to a share: its results, the error of a single publish, or nothing if it is abandoned.
 func (sh *share) resultsOf(answer *wire.Msg) []batch.Result {
 	if results, err := batch.DecodeResults(answer.Body, len(sh.positions)); err == nil {
 		return results
@@ -332,9 +438,4 @@ func (sh *share) resultsOf(answer *wire.Msg) []batch.Result {
 	}
 	result.Stream = sh.part.Stream()
 	return slices.Repeat([]batch.Result{result}, len(sh.positions))
-}
-
-// respond does not use the connection. It has geomq's rights, and the client has chosen the subject.
-func (c *splitterConn) respond(reply string, results []batch.Result) {
-	c.queue.Send(reply, "", "", nil, batch.AppendResults(nil, results))
 }

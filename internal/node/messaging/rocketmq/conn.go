@@ -106,11 +106,22 @@ type bufferedConn struct {
 
 func (c bufferedConn) Read(b []byte) (int, error) { return c.r.Read(b) }
 
+// submittingReader submits the sends that have been read before it waits for further requests.
+type submittingReader struct {
+	socket   net.Conn
+	producer *producer
+}
+
+func (r submittingReader) Read(b []byte) (int, error) {
+	r.producer.submitCollected()
+	return r.socket.Read(b)
+}
+
 // handshake starts TLS if the client does, and returns the reader for its requests.
 func (c *conn) handshake() (*bufio.Reader, error) {
 	const tlsHandshake = 0x16 // as the first byte of a frame, it would exceed the limit
 	_ = c.socket.SetDeadline(time.Now().Add(handshakeTimeout))
-	r, cfg := bufio.NewReaderSize(c.socket, 16<<10), &c.server.cfg
+	r, cfg := bufio.NewReaderSize(submittingReader{c.socket, &c.producer}, 16<<10), &c.server.cfg
 	switch first, err := r.Peek(1); {
 	case err != nil:
 		return nil, err
@@ -131,6 +142,7 @@ var errNotServing = errors.New("no listener is known yet")
 
 // read handles requests until the connection fails.
 func (c *conn) read(r *bufio.Reader) error {
+	defer c.producer.submitCollected()
 	for {
 		command, size, err := remoting.ReadHeader(r)
 		if err != nil {

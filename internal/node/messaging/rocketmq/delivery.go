@@ -22,13 +22,7 @@ type stored struct {
 	body    []byte
 }
 
-func (s *stored) size() int {
-	n := len(s.subject) + len(s.body)
-	for _, field := range s.header {
-		n += len(field.name) + len(field.value)
-	}
-	return n
-}
+func (s *stored) size() int { return len(s.subject) + s.header.size() + len(s.body) }
 
 // header lists the headers of a message. The values of one name are in their original order.
 type header []headerField
@@ -43,6 +37,43 @@ func (h header) get(name string) string {
 		}
 	}
 	return ""
+}
+
+func (h header) size() (n int) {
+	for _, field := range h {
+		n += len(field.name) + len(field.value)
+	}
+	return n
+}
+
+// set replaces the first value of a header, or adds it.
+func (h *header) set(name, value string) {
+	for i := range *h {
+		if (*h)[i].name == name {
+			(*h)[i].value = value
+			return
+		}
+	}
+	*h = append(*h, headerField{name, value})
+}
+
+func (h header) appendBlock(b []byte) []byte {
+	b = append(b, entry.HeaderStart...)
+	for _, field := range h {
+		b = append(b, field.name...)
+		b = append(b, ": "...)
+		b = append(b, field.value...)
+		b = append(b, "\r\n"...)
+	}
+	return append(b, "\r\n"...)
+}
+
+func (h header) asMap() nats.Header {
+	decoded := make(nats.Header, len(h))
+	for _, field := range h {
+		decoded.Add(field.name, field.value)
+	}
+	return decoded
 }
 
 func headerOf(decoded nats.Header) header {

@@ -1,5 +1,5 @@
 // Package rocketmq serves applications that use RocketMQ's Remoting protocol. A [Server] is name server and broker on
-// one port. It uses its node's broker as a NATS client with the rights of each access key's user.
+// one port. It uses its node's broker with the rights of each access key's user: as a NATS client, and directly for sends.
 // docs/rocketmq.md is the user's guide.
 //
 // These files do not depend on how requests are transported:
@@ -16,6 +16,7 @@
 //	routes.go    which listener serves which region's queues
 //	replicas.go  the queues of regions that are down or were removed
 //	outbox.go    the order of a connection's sends
+//	store.go     storing sends in this region
 //	forward.go   which region stores a send
 //	shutdown.go  stopping without failing requests
 //	commits.go   the offsets of pull consumers; a Server stores only these and the failures
@@ -148,6 +149,8 @@
 // # Concurrency
 //
 // One goroutine reads a connection's requests. It handles those whose order matters, and starts a goroutine for each
-// that may block. Responses are queued, so nothing waits for a slow client. The lock of a consumer is taken before that
+// that may block. The sends of one read from the socket are stored as one batch for each queue.
+//
+// Responses are queued, so nothing waits for a slow client. The lock of a consumer is taken before that
 // of a session or a member.
 package rocketmq

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -59,69 +58,14 @@ type sendResult struct {
 	// message nevertheless.
 	Retry, MaybeStored bool
 	// These are the fields of the client.Ack.
-	Stream, Subject, ID string
-	Offset              geo.Offset
+	Stream, Subject string
+	Offset          geo.Offset
+
+	temporary bool // another attempt in this region may succeed
 }
 
 func (r sendResult) ack() client.Ack {
 	return client.Ack{Stream: r.Stream, Subject: r.Subject, Offset: r.Offset}
-}
-
-// store publishes messages in this region, and calls done with their results. It is not cancelled with a connection,
-// because a one-way send must not be abandoned when its client leaves.
-func (s *session) store(log configs.Log, messages []client.Message, done func([]sendResult)) {
-	server := s.server
-	if why := refusal(server.cfg.Node, server.region, &log); why != "" { // the producer would retry, and use up the client's time for other brokers
-		refused := sendResult{Code: remoting.Unavailable, Reason: why, Retry: server.destination(server.region, log) != server.region}
-		done(slices.Repeat([]sendResult{refused}, len(messages)))
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), sendTimeout)
-	// A drain may close the log before a message reaches it. The producer would then retry until the timeout. By the
-	// time that another region is the destination, the log has acknowledged the messages that it has stored.
-	const checkInterval = 250 * time.Millisecond
-	watchdog := time.AfterFunc(checkInterval, func() {
-		for ctx.Err() == nil {
-			if to := server.destination(server.region, log); to != "" && to != server.region {
-				cancel()
-			}
-			time.Sleep(outboxRetryDelay)
-		}
-	})
-
-	results := make([]sendResult, len(messages))
-	var pending atomic.Int64
-	pending.Store(int64(len(messages)))
-	for i, m := range messages {
-		finish := func(ack client.Ack, err error) {
-			results[i] = server.resultOf(log, ack, err)
-			if pending.Add(-1) == 0 {
-				watchdog.Stop()
-				cancel()
-				done(results)
-			}
-		}
-		if err := s.producer.ProduceAsync(ctx, m, finish); err != nil {
-			finish(client.Ack{}, err)
-		}
-	}
-}
-
-func (s *session) storeAndWait(log configs.Log, messages []client.Message) []sendResult {
-	results := make(chan []sendResult, 1)
-	s.store(log, messages, func(all []sendResult) { results <- all })
-	return <-results
-}
-
-func (s *Server) resultOf(log configs.Log, ack client.Ack, err error) sendResult {
-	if err == nil {
-		return sendResult{Stream: ack.Stream, Subject: ack.Subject, Offset: ack.Offset}
-	}
-	code := sendErrorCode(err)
-	return sendResult{
-		Code: code, Reason: fmt.Sprintf("log %s of %s: %.400v", log.Name, s.region, err), ID: ack.MsgID,
-		Retry: code == remoting.Unavailable && s.destination(s.region, log) != s.region, MaybeStored: errors.Is(err, client.ErrNoAck),
-	}
 }
 
 // forwardRequest asks another region to store messages or a dead letter, with the rights of a user. Requests and replies
@@ -156,15 +100,9 @@ type forwardReply struct {
 }
 
 // forwardedSize returns an upper bound for a message's share of a request, and of the reply.
-func forwardedSize(m client.Message) int {
+func forwardedSize(m *logMessage) int {
 	const result = 640
-	size := result + len(m.Subject) + len(m.Body)
-	for name, values := range m.Header {
-		for _, value := range values {
-			size += len(name) + len(value)
-		}
-	}
-	return size
+	return result + len(m.subject) + m.header.size() + len(m.body)
 }
 
 func encodeGob(value any) []byte {
@@ -204,11 +142,11 @@ func (s *session) forward(to geo.Region, request forwardRequest) ([]sendResult, 
 
 // forwardMessages stores messages in another region, and returns their results. optional reports whether another
 // destination remains if that region is unavailable. Otherwise the client needs the time to try another broker.
-func (s *session) forwardMessages(to geo.Region, optional bool, log geo.LogName, messages []client.Message) []sendResult {
+func (s *session) forwardMessages(to geo.Region, optional bool, log geo.LogName, messages []*logMessage) []sendResult {
 	request := forwardRequest{Log: log}
 	for _, m := range messages {
 		request.Messages = append(request.Messages, forwardedMessage{
-			Subject: m.Subject, Header: m.Header, Body: m.Body, At: m.Terms.At, After: m.Terms.After, Producer: m.Terms.Producer,
+			Subject: m.subject, Header: m.header.asMap(), Body: m.body, At: m.terms.At, After: m.terms.After, Producer: m.terms.Producer,
 		})
 	}
 	results, err := s.forward(to, request)
@@ -293,10 +231,10 @@ func (s *Server) serveForwarded(ctx context.Context, data []byte) ([]sendResult,
 	if len(request.Messages) == 0 {
 		return nil, errors.New("the request has no messages")
 	}
-	var messages []client.Message
+	var messages []*logMessage
 	for _, m := range request.Messages {
 		terms := client.DeliveryOptions{At: m.At, After: m.After, Producer: m.Producer}
-		messages = append(messages, client.Message{Subject: m.Subject, Header: m.Header, Body: m.Body, Terms: terms})
+		messages = append(messages, &logMessage{subject: m.Subject, header: headerOf(m.Header), body: m.Body, terms: terms})
 	}
-	return session.storeAndWait(log, messages), nil
+	return session.storeAndWait(&log, messages), nil
 }

@@ -3,6 +3,7 @@ package rocketmq
 import (
 	"bytes"
 	"compress/zlib"
+	cryptorand "crypto/rand"
 	"encoding/binary"
 	"encoding/hex"
 	"hash/crc32"
@@ -81,21 +82,21 @@ func fitsHeader(name, value string) bool {
 	return name != "" && !isReserved(name) && value != "" && value == strings.TrimSpace(value)
 }
 
-// toLog converts a message for publishing. If producer is not empty, the message waits for that producer's commit.
-func toLog(t *topic, m *remoting.Message, producer string) client.Message {
-	subject, key := t.subject(m.Properties[propertyTag], m.Queue)
-	out := client.Message{Subject: subject, Header: make(map[string][]string, len(m.Properties)+2), Terms: deliveryOptions(m.Properties, producer)}
-	values := make([]string, 0, len(m.Properties)+2) // one allocation for the values of all headers
-	set := func(name, value string) {
-		values = append(values, value)
-		out.Header[name] = slices.Clip(values[len(values)-1:])
-	}
-	if t.spread.Header != "" {
-		set(t.spread.Header, key) // a property of that name replaces it
-	}
-	if seconds := m.Properties.Int(propertyImmunity); producer != "" && seconds > 0 {
-		set(schedule.CheckAfter, itoa(min(seconds, maxMillis/1000))+"s")
-	}
+// logMessage is a message as it is published.
+type logMessage struct {
+	subject string // without the prefix of a delayed message
+	header  header
+	body    []byte
+	terms   client.DeliveryOptions
+}
+
+// isDeferred reports whether the message is delayed or transactional.
+func (m *logMessage) isDeferred() bool { return m.terms != client.DeliveryOptions{} }
+
+// toLog converts a message for publishing at an address. If producer is not empty, the message waits for that producer's commit.
+func toLog(t *topic, at address, m *remoting.Message, producer string) logMessage {
+	out := logMessage{subject: at.subject, header: make(header, 0, len(m.Properties)+2), terms: deliveryOptions(m.Properties, producer)}
+	set := func(name, value string) { out.header = append(out.header, headerField{name, value}) }
 	var others url.Values
 	for name, value := range m.Properties {
 		switch {
@@ -111,13 +112,23 @@ func toLog(t *topic, m *remoting.Message, producer string) client.Message {
 	if others != nil {
 		set(headerProperties, others.Encode())
 	}
+	if t.spread.Header != "" && out.header.get(t.spread.Header) == "" {
+		set(t.spread.Header, at.key)
+	}
+	if producer != "" {
+		if seconds := m.Properties.Int(propertyImmunity); seconds > 0 {
+			out.header.set(schedule.CheckAfter, itoa(min(seconds, maxMillis/1000))+"s")
+		}
+	}
 	var compression int32
-	out.Body, compression = inflate(m)
-	set(headerOrigin, formatOrigin(m, compression))
+	out.body, compression = inflate(m)
+	out.header.set(headerOrigin, formatOrigin(m, compression))
 	// RocketMQ stores every send, and applications send one message object repeatedly. Its ID alone as the idempotency
 	// key would drop such messages.
 	if id := m.Properties[propertyID]; fitsHeader(propertyID, id) && len(id) <= maxName {
-		set(entry.MessageID, withRandomSuffix(id))
+		out.header.set(entry.MessageID, withRandomSuffix(id))
+	} else {
+		out.header.set(entry.MessageID, cryptorand.Text())
 	}
 	return out
 }

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/node/messaging/rocketmq/remoting"
 )
@@ -20,13 +21,13 @@ func TestPropertiesSurviveTheLog(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		want := remoting.Fields(rapid.MapOf(names, rapid.String()).Draw(t, "properties"))
 		orders := topic{name: "orders", prefix: "rmq.orders."}
-		out := toLog(&orders, &remoting.Message{Properties: want, Flag: -3, BornHost: netip.MustParseAddrPort("[::1]:5")}, "")
-		for name, values := range out.Header {
-			if name != headerOrigin && name != headerProperties && isReserved(name) || strings.ContainsAny(name+values[0], "\r\n") {
+		out := toLog(&orders, orders.address(want[propertyTag], 0), &remoting.Message{Properties: want, Flag: -3, BornHost: netip.MustParseAddrPort("[::1]:5")}, "")
+		for name, values := range out.header.asMap() {
+			if name != headerOrigin && name != headerProperties && name != entry.MessageID && isReserved(name) || strings.ContainsAny(name+values[0], "\r\n") {
 				t.Fatalf("a property became the header %q: %q", name, values)
 			}
 		}
-		got := fromLog(orders, &stored{stream: "RMQ@us-east", subject: out.Subject, header: headerOf(out.Header)})
+		got := fromLog(orders, &stored{stream: "RMQ@us-east", subject: out.subject, header: parseHeader(nil, string(out.header.appendBlock(nil)))})
 		want[propertyRegion] = "us-east"
 		if !maps.Equal(got.Properties, want) || got.Flag != -3 {
 			t.Fatalf("got %q with flag %d", got.Properties, got.Flag)
@@ -37,13 +38,14 @@ func TestPropertiesSurviveTheLog(t *testing.T) {
 func TestSubjectSelectsTheQueue(t *testing.T) {
 	for _, spread := range []geo.Spread{{Queues: 8, Key: 4}, {Queues: 5}, {Queues: 3, Header: "Key"}} {
 		for queue := range 2 * spread.Queues { // a route may repeat a region's queues
-			out := toLog(&topic{prefix: "rmq.orders.", spread: spread}, &remoting.Message{Queue: queue, Properties: remoting.Fields{"TAGS": "a.b"}}, "")
-			got, _ := spread.Of(out.Subject)
+			orders := &topic{prefix: "rmq.orders.", spread: spread}
+			out := toLog(orders, orders.address("a.b", queue), &remoting.Message{}, "")
+			got, _ := spread.Of(out.subject)
 			if spread.Header != "" {
-				got = spread.OfKey([]byte(out.Header["Key"][0]))
+				got = spread.OfKey([]byte(out.header.get("Key")))
 			}
-			if int(got) != queue%spread.Queues {
-				t.Errorf("%s: %s is in queue %d, not %d", spread, out.Subject, got, queue)
+			if int(got) != queue%spread.Queues || orders.logQueue(&out, 0) != got {
+				t.Errorf("%s: %s is in queue %d, not %d", spread, out.subject, got, queue)
 			}
 		}
 	}

@@ -2,12 +2,11 @@ package rocketmq
 
 import (
 	"cmp"
-	"crypto/rand"
 	"slices"
 	"sync"
 	"time"
 
-	"geomq/client"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
@@ -19,19 +18,23 @@ const outboxRetryDelay = 50 * time.Millisecond
 
 // outgoing is a message of a send request, until it is stored or has failed.
 type outgoing struct {
-	message client.Message
-	topic   *topic
-	tag     string
-	queue   int
-	ownKey  bool // a property has the name of the log's key header
+	logMessage
+	send   *pendingSend
+	index  int // in the request
+	tag    string
+	ownKey bool // a property has the name of the log's key header
 	// deadline is when the last attempt may begin.
 	deadline time.Time
-	done     func(sendResult)
 
-	number      int64  // its position in the outbox
-	failure     string // why the last attempt has failed
-	maybeStored bool   // the outcome of the last attempt is unknown
+	number      int64     // its position in the outbox
+	storeUntil  time.Time // sendTimeout after the first attempt in this region
+	failure     string    // why the last attempt has failed
+	maybeStored bool      // the outcome of the last attempt is unknown
 }
+
+func (m *outgoing) log() *configs.Log { return &m.send.topic.log }
+
+func (m *outgoing) done(result sendResult) { m.send.complete(m.index, result) }
 
 // outboxKey names the log of a send, and the region of the broker that the client has selected.
 type outboxKey struct {
@@ -39,14 +42,15 @@ type outboxKey struct {
 	origin geo.Region
 }
 
-// outbox stores a connection's messages in the region that serves their broker, in the order of their requests.
+// outbox stores a connection's messages for one queue in the region that serves their broker, in the order of their requests.
 //
 // While that is this region, messages are published directly. Otherwise they wait until all earlier messages have a
 // result, and are then forwarded with one request in flight. A message therefore never overtakes an earlier one when
-// the destination changes.
+// the destination changes. They also wait while the queue refuses an earlier message, for example during an election.
 type outbox struct {
 	session *session
 	outboxKey
+	collected []*outgoing // belongs to the producer
 
 	mu         sync.Mutex
 	lastNumber int64
@@ -59,7 +63,7 @@ type outbox struct {
 // submit calls the done function of each message once, possibly before it returns.
 func (o *outbox) submit(messages []*outgoing) {
 	server := o.session.server
-	local := server.destination(o.origin, messages[0].topic.log) == server.region
+	local := server.destination(o.origin, *messages[0].log()) == server.region
 
 	o.mu.Lock()
 	for _, m := range messages {
@@ -75,7 +79,7 @@ func (o *outbox) submit(messages []*outgoing) {
 	o.direct++
 	o.mu.Unlock()
 
-	o.session.store(messages[0].topic.log, contentsOf(messages), func(results []sendResult) {
+	o.store(messages, func(results []sendResult) {
 		o.settle(messages, results)
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -84,10 +88,21 @@ func (o *outbox) submit(messages []*outgoing) {
 	})
 }
 
-func contentsOf(messages []*outgoing) []client.Message {
-	contents := make([]client.Message, len(messages))
+// store makes one attempt in this region.
+func (o *outbox) store(messages []*outgoing, done func([]sendResult)) {
+	until := time.Now().Add(sendTimeout)
+	for _, m := range messages {
+		if m.storeUntil.IsZero() {
+			m.storeUntil = until
+		}
+	}
+	o.session.store(messages[0].log(), contentsOf(messages), messages[0].storeUntil, done)
+}
+
+func contentsOf(messages []*outgoing) []*logMessage {
+	contents := make([]*logMessage, len(messages))
 	for i, m := range messages {
-		contents[i] = m.message
+		contents[i] = &m.logMessage
 	}
 	return contents
 }
@@ -105,17 +120,14 @@ func (o *outbox) settle(messages []*outgoing, results []sendResult) bool {
 	var again []*outgoing
 	for i, m := range messages {
 		result := results[i]
-		if !result.Retry {
+		if !result.Retry && !result.repeatable(m.storeUntil) {
 			m.done(result)
 			continue
 		}
 		m.failure = result.Reason
 		m.maybeStored = result.MaybeStored
-		if result.ID != "" {
-			m.message.Header[entry.MessageID] = []string{result.ID}
-		}
-		if result.MaybeStored && m.message.Terms != (client.DeliveryOptions{}) {
-			m.message.Header[schedule.Retried] = []string{"true"}
+		if result.MaybeStored && m.isDeferred() {
+			m.header.set(schedule.Retried, "true")
 		}
 		again = append(again, m)
 	}
@@ -134,7 +146,7 @@ func (o *outbox) run() {
 	server := o.session.server
 	origin := o.origin
 	for first := o.first(); first != nil; first = o.first() {
-		to := server.destination(origin, first.topic.log)
+		to := server.destination(origin, *first.log())
 		if time.Now().After(first.deadline) {
 			reason := cmp.Or(first.failure, "the send has waited too long for earlier ones, or for the end of a drain")
 			o.take(1)[0].done(sendResult{Code: remoting.Unavailable, Reason: reason})
@@ -178,7 +190,7 @@ func (o *outbox) take(limit int) []*outgoing {
 	defer o.mu.Unlock()
 	n, size := 0, 0
 	for _, m := range o.waiting {
-		size += forwardedSize(m.message)
+		size += forwardedSize(&m.logMessage)
 		if n > 0 && size > limit {
 			break
 		}
@@ -208,12 +220,13 @@ func (o *outbox) deliver(to geo.Region, optional bool) bool {
 		m.address(server.cfg.Node, to)
 	}
 
-	log, contents := messages[0].topic.log, contentsOf(messages)
 	var results []sendResult
 	if local {
-		results = o.session.storeAndWait(log, contents)
+		stored := make(chan []sendResult, 1)
+		o.store(messages, func(all []sendResult) { stored <- all })
+		results = <-stored
 	} else {
-		results = o.session.forwardMessages(to, optional, log.Name, contents)
+		results = o.session.forwardMessages(to, optional, o.log, contentsOf(messages))
 	}
 	if results[0].Code == remoting.Success {
 		o.mu.Lock()
@@ -223,17 +236,13 @@ func (o *outbox) deliver(to geo.Region, optional bool) bool {
 	return o.settle(messages, results)
 }
 
-// address prepares a message for a region, whose log may have another number of queues. All attempts get the same
-// idempotency key.
-func (o *outgoing) address(node Node, to geo.Region) {
-	t := *o.topic
+// address prepares a message for a region, whose log may have another number of queues.
+func (m *outgoing) address(node Node, to geo.Region) {
+	t := m.send.topic
 	t.spread = node.Spread(t.log, to)
-	subject, key := t.subject(o.tag, o.queue)
-	o.message.Subject = subject
-	if t.spread.Header != "" && !o.ownKey {
-		o.message.Header[t.spread.Header] = []string{key}
-	}
-	if len(o.message.Header[entry.MessageID]) == 0 {
-		o.message.Header[entry.MessageID] = []string{rand.Text()}
+	at := t.address(m.tag, m.send.queue)
+	m.subject = at.subject
+	if t.spread.Header != "" && t.spread.Header != entry.MessageID && !m.ownKey {
+		m.header.set(t.spread.Header, at.key)
 	}
 }

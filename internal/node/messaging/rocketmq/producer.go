@@ -2,7 +2,6 @@ package rocketmq
 
 import (
 	"encoding/base64"
-	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -27,7 +26,9 @@ type producer struct {
 	mu     sync.Mutex
 	checks map[string]*nats.Subscription // transaction checks, by producer group
 
-	outboxes map[outboxKey]*outbox // used only by the goroutine that reads requests
+	// Only the goroutine that reads requests uses these fields.
+	outboxes  map[queueOfBroker]*outbox
+	collected []*outbox // those that have messages for submitCollected
 }
 
 // abbreviations has the names that the newer send requests use for their fields.
@@ -78,18 +79,35 @@ func queueOf(f remoting.Fields) int { return queueNumber(f.Int("queueId")) }
 // queueNumber returns the queue for a request's queue ID, which may be any number.
 func queueNumber(id int64) int { return int(max(int32(id), 0)) }
 
-// send publishes messages in the order of their requests, and responds once they are stored.
+// pendingSend is a send request whose messages are being stored.
+type pendingSend struct {
+	*request
+	topic   topic
+	queue   int
+	results []sendResult
+	pending atomic.Int64 // messages without a result
+}
+
+// complete records the result of a message, and responds after the last one.
+func (s *pendingSend) complete(index int, result sendResult) {
+	s.results[index] = result
+	if s.pending.Add(-1) == 0 {
+		s.finish(s.conn.producer.sendResponse(s.request, &s.topic, s.queue, s.results))
+		s.conn.tasks.Done()
+	}
+}
+
+// send collects the messages of a request for submitCollected, and responds once they are stored.
 func (p *producer) send(req *request) {
 	fields := sendFields(req.Fields)
 	first, err := p.parseSend(req)
-	messages := []remoting.Message{first}
-	if err == nil && (req.Code == remoting.SendBatch || fields.get("batch") == "true") {
-		first.SysFlag = 0 // clients do not compress batches
-		messages, err = remoting.SplitBatch(first)
-	}
 	if err != nil {
 		req.finish(failure(remoting.IllegalMessage, "%v", err))
 		return
+	}
+	isBatch := req.Code == remoting.SendBatch || fields.get("batch") == "true"
+	if isBatch {
+		first.SysFlag = 0 // clients do not compress batches
 	}
 	if consumers, ok := strings.CutPrefix(first.Topic, retryPrefix); ok {
 		req.async(func() *remoting.Command { return p.consumer.sendToRetryTopic(consumers, &first, fields.expand()) })
@@ -104,50 +122,100 @@ func (p *producer) send(req *request) {
 		p.server.register(p.conn, id)
 		first.Properties[propertyRequester] = p.session.replyAddress(id) // the consumer copies it into its reply
 	}
-	out := make([]*outgoing, len(messages))
-	results := make([]sendResult, len(messages))
-	var pending atomic.Int64
-	pending.Store(int64(len(messages)))
-	deadline := time.Now().Add(forwardDeadline)
-	for i := range messages {
-		m := &messages[i]
-		done := func(result sendResult) {
-			results[i] = result
-			if pending.Add(-1) == 0 {
-				req.finish(p.sendResponse(req, &t, first.Queue, results))
-				p.tasks.Done()
-			}
-		}
-		out[i] = &outgoing{
-			message: toLog(&t, m, transactions), topic: &t, tag: m.Properties[propertyTag], queue: m.Queue,
-			ownKey: m.Properties[t.spread.Header] != "", deadline: deadline, done: done,
-		}
-		if out[i].message.Terms != (client.DeliveryOptions{}) && t.log.Later == 0 {
-			req.finish(failure(remoting.IllegalMessage, "log %s accepts no delayed or transactional messages; set its option later", t.log.Name))
-			return
-		}
+	send := &pendingSend{request: req, topic: t, queue: first.Queue}
+	messages, err := send.convert(&first, isBatch, transactions)
+	if err != nil {
+		req.finish(failure(remoting.IllegalMessage, "%v", err))
+		return
 	}
-	if inflated := int64(len(out[0].message.Body) - len(req.Body)); inflated > 0 {
+	if inflated := int64(len(messages[0].body) - len(req.Body)); inflated > 0 {
 		req.size += inflated
 		p.server.received.Add(inflated)
 	}
+	send.results = make([]sendResult, len(messages))
+	send.pending.Store(int64(len(messages)))
 	p.tasks.Add(1)
-	p.outbox(t.log, fields.get("bname")).submit(out)
+	p.collect(messages, fields.get("bname"))
 }
 
-// outbox returns the outbox for the sends to a broker. Older clients do not name the broker.
-func (p *producer) outbox(log configs.Log, broker string) *outbox {
-	key := outboxKey{log: log.Name, origin: p.server.region}
-	if origin, ok := strings.CutSuffix(broker, failoverSuffix); ok && slices.Contains(log.Regions, geo.Region(origin)) {
+// convert returns the messages of the request, which is either a message or a batch.
+func (s *pendingSend) convert(sent *remoting.Message, isBatch bool, transactions string) (messages []*outgoing, err error) {
+	t := &s.topic
+	deadline := time.Now().Add(forwardDeadline)
+	var at address
+	deferred := false
+	add := func(m *remoting.Message) {
+		if tag := m.Properties[propertyTag]; at.subject == "" || tag != at.tag {
+			at = t.address(tag, s.queue)
+		}
+		out := &outgoing{
+			logMessage: toLog(t, at, m, transactions), send: s, index: len(messages), tag: at.tag,
+			ownKey: t.spread.Header != "" && m.Properties[t.spread.Header] != "", deadline: deadline,
+		}
+		deferred = deferred || out.isDeferred()
+		messages = append(messages, out)
+	}
+	if isBatch {
+		err = remoting.SplitBatch(*sent, add)
+	} else {
+		add(sent)
+	}
+	if err == nil && deferred && t.log.Later == 0 {
+		err = fmt.Errorf("log %s accepts no delayed or transactional messages; set its option later", t.log.Name)
+	}
+	return messages, err
+}
+
+// queueOfBroker identifies an outbox. Each queue has its own, so that one without a leader does not delay the others.
+type queueOfBroker struct {
+	outboxKey
+	queue    geo.Queue
+	deferred bool // such messages take another path
+}
+
+// collect adds the messages of a request to their outboxes. Older clients do not name the broker.
+func (p *producer) collect(messages []*outgoing, broker string) {
+	send := messages[0].send
+	t := &send.topic
+	key := queueOfBroker{outboxKey: outboxKey{log: t.log.Name, origin: p.server.region}}
+	if origin, ok := strings.CutSuffix(broker, failoverSuffix); ok && slices.Contains(t.log.Regions, geo.Region(origin)) {
 		key.origin = geo.Region(origin)
 	}
-	if p.outboxes == nil {
-		p.outboxes = map[outboxKey]*outbox{}
+	var o *outbox
+	for i, m := range messages {
+		if i == 0 || m.subject != messages[i-1].subject || t.spread.Header != "" || m.isDeferred() != key.deferred {
+			key.deferred = m.isDeferred()
+			key.queue = t.logQueue(&m.logMessage, send.queue)
+			o = p.outbox(key)
+		}
+		if len(o.collected) == 0 {
+			p.collected = append(p.collected, o)
+		}
+		o.collected = append(o.collected, m)
 	}
-	if p.outboxes[key] == nil {
-		p.outboxes[key] = &outbox{session: p.session, outboxKey: key}
+}
+
+func (p *producer) outbox(key queueOfBroker) *outbox {
+	o := p.outboxes[key]
+	if o == nil {
+		if p.outboxes == nil {
+			p.outboxes = map[queueOfBroker]*outbox{}
+		}
+		o = &outbox{session: p.session, outboxKey: key.outboxKey}
+		p.outboxes[key] = o
 	}
-	return p.outboxes[key]
+	return o
+}
+
+// submitCollected stores the collected messages of each queue as one batch. It is called before each read from the socket, so the
+// sends that have arrived together share a batch, and none waits for a later one.
+func (p *producer) submitCollected() {
+	for _, o := range p.collected {
+		messages := o.collected
+		o.collected = nil
+		o.submit(messages)
+	}
+	p.collected = p.collected[:0]
 }
 
 // checkSend returns the topic of a message, and its producer group if it begins a transaction.
@@ -190,18 +258,6 @@ func (p *producer) sendResponse(req *request, t *topic, queue int, results []sen
 		fields["recallHandle"] = base64.URLEncoding.EncodeToString(fmt.Appendf(nil, "v1 %s %s 0 %s", t.name, p.server.region, handleOf(first)))
 	}
 	return success(fields)
-}
-
-func sendErrorCode(err error) int {
-	switch {
-	case errors.Is(err, client.ErrNoAck):
-		return remoting.Unavailable
-	case errors.Is(err, client.ErrDenied):
-		return remoting.NoPermission
-	case errors.Is(err, client.ErrSubject), errors.Is(err, client.ErrHeader), errors.Is(err, nats.ErrMaxPayload):
-		return remoting.IllegalMessage
-	}
-	return remoting.Unavailable
 }
 
 // handleOf identifies a delayed or transactional message, so that any listener can commit or drop it.

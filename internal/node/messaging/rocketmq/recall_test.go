@@ -5,8 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
 	"geomq/internal/node/messaging/rocketmq/remoting"
@@ -14,7 +12,7 @@ import (
 
 func TestSendIsRecognisedInAnyQueue(t *testing.T) {
 	m := &remoting.Message{Properties: remoting.Fields{propertyID: "ID"}, Born: time.UnixMilli(7), BornHost: netip.MustParseAddrPort("127.0.0.1:1")}
-	header := nats.Header(toLog(&topic{prefix: "rmq.orders."}, m, "").Header)
+	header := toLog(&topic{prefix: "rmq.orders."}, address{}, m, "").header.asMap()
 	want := schedule.RocketMQSend{Key: "ID", Topic: "rmq.orders.paid.", Born: 7}
 	for _, subject := range []string{"rmq.orders.paid.0", "rmq.orders.paid.12"} {
 		if got, ok := schedule.ParseRocketMQSend(subject, header.Get); !ok || got != want {

@@ -15,6 +15,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/batch"
 	"geomq/geo/entry"
 	"geomq/geo/gossip"
 	"geomq/geo/group"
@@ -58,6 +59,8 @@ type Node interface {
 	Groups(ctx context.Context) ([]api.Group, error)
 	// Login returns how to connect to the node's broker as a user, or without credentials if user is empty.
 	Login(user string) (url string, options []nats.Option)
+	// Publish stores messages with the rights of a team, or with all rights if it is empty, as publish.Splitter.Publish does.
+	Publish(team string, messages []batch.Message, done func([]batch.Result)) (abandon func())
 	// Conn returns the node's own connection to its broker.
 	Conn() *nats.Conn
 	// Team returns the current rights of a user, or nil if the user has all rights.

@@ -31,7 +31,9 @@ type session struct {
 	opening  sync.Mutex
 	nc       *nats.Conn
 	js       jetstream.JetStream
-	producer *client.Producer
+	producer *client.Producer // for delayed and transactional messages
+
+	window sendWindow
 
 	mu      sync.Mutex
 	members map[memberKey]*member

@@ -127,21 +127,39 @@ func (t topic) readQueues(node Node, origin geo.Region) (streams []geo.CommitLog
 	return streams
 }
 
-// subject returns the subject for a message, and its last token. That is the first number with which the message goes
-// to the given queue. If the log's key is another token, that token alone selects the queue.
-func (t topic) subject(tag string, queue int) (subject, key string) {
+// address is where a topic's messages with one tag and queue are published.
+type address struct {
+	tag     string
+	subject string
+	// key is the subject's last token. It is the first number with which the message goes to its queue. If the log's key is another
+	// token, that token alone selects the queue.
+	key string
+}
+
+func (t *topic) address(tag string, queue int) address {
 	start, want := t.prefix+client.Token(tag)+".", geo.Queue(queue%t.queues())
 	selects := t.spread.Several() && (t.spread.Key == 0 || t.spread.Key == strings.Count(start, ".")+1)
 	for n := 0; ; n++ {
-		key = strconv.Itoa(n)
+		key := strconv.Itoa(n)
 		hashed := key
 		if t.spread.Key == 0 && t.spread.Header == "" {
 			hashed = start + key
 		}
 		if !selects || t.spread.OfKey([]byte(hashed)) == want || n == 100*t.queues() {
-			return start + key, key
+			return address{tag: tag, subject: start + key, key: key}
 		}
 	}
+}
+
+// logQueue returns the queue of the log in which a message will be stored. If its key selects none, it is the one that the client has chosen.
+func (t *topic) logQueue(m *logMessage, chosen int) geo.Queue {
+	if queue, keyed := t.spread.Of(m.subject); keyed {
+		return queue
+	}
+	if t.spread.Header != "" {
+		return t.spread.OfKey([]byte(m.header.get(t.spread.Header)))
+	}
+	return geo.Queue(chosen % t.queues())
 }
 
 // groupName returns the name of the geomq group for a RocketMQ consumer group and a topic.

@@ -48,12 +48,16 @@ type Message struct {
 // ParseProperties decodes the properties of a message.
 func ParseProperties(text string) Fields {
 	properties := Fields{}
+	addProperties(properties, text)
+	return properties
+}
+
+func addProperties(properties Fields, text string) {
 	for pair := range strings.SplitSeq(text, "\x02") {
 		if name, value, ok := strings.Cut(pair, "\x01"); ok {
 			properties[name] = value
 		}
 	}
-	return properties
 }
 
 // appendProperties appends properties and their length. It omits those that cannot be encoded, because they would
@@ -74,27 +78,34 @@ func hasSeparator(text string) bool {
 	return strings.IndexByte(text, 1) >= 0 || strings.IndexByte(text, 2) >= 0
 }
 
-// SplitBatch returns the messages in the body of a batch. They share its other fields, and its memory.
-func SplitBatch(batch Message) (messages []Message, err error) {
+// SplitBatch calls each for the messages in the body of a batch. They share its other fields, and its memory. each must keep neither
+// the message nor the map of its properties, and an error applies to the earlier messages too.
+func SplitBatch(batch Message, each func(*Message)) error {
 	d := decoder{rest: batch.Body}
-	for len(d.rest) > 0 {
-		if len(messages) == MaxBatch {
-			return nil, fmt.Errorf("%w: a batch has more than %d messages", ErrMalformed, MaxBatch)
+	m := batch
+	m.Properties = Fields{}
+	for count := 0; count == 0 || len(d.rest) > 0; count++ {
+		if count == MaxBatch {
+			return fmt.Errorf("%w: a batch has more than %d messages", ErrMalformed, MaxBatch)
 		}
-		m := batch
 		d.bytes(12) // size, magic number and checksum; clients leave the last two 0
-		m.Flag, m.Body = int32(d.uint(4)), d.prefixed(4)
+		m.Flag = int32(d.uint(4))
+		m.Body = d.prefixed(4)
 		properties := d.prefixed(2)
-		if len(properties) > MaxProperties {
-			return nil, fmt.Errorf("%w: the properties of a message exceed %d bytes", ErrMalformed, MaxProperties)
+		if d.truncated {
+			return fmt.Errorf("%w: a batch is empty or truncated", ErrMalformed)
 		}
-		m.Properties = ParseProperties(string(properties))
-		messages = append(messages, m)
+		if len(properties) > MaxProperties {
+			return fmt.Errorf("%w: the properties of a message exceed %d bytes", ErrMalformed, MaxProperties)
+		}
+		if len(m.Properties) > 64 { // a map stays slow once it has been large
+			m.Properties = Fields{}
+		}
+		clear(m.Properties)
+		addProperties(m.Properties, string(properties))
+		each(&m)
 	}
-	if d.truncated || len(messages) == 0 {
-		return nil, fmt.Errorf("%w: a batch is empty or truncated", ErrMalformed)
-	}
-	return messages, nil
+	return nil
 }
 
 // Append appends the message in the format of pull responses.

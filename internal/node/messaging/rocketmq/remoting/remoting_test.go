@@ -53,14 +53,23 @@ func batchEntry(body, properties string) string {
 	return string(binary.BigEndian.AppendUint16(append(b, body...), uint16(len(properties)))) + properties
 }
 
+func splitBatch(batch Message) (messages []Message, err error) {
+	err = SplitBatch(batch, func(m *Message) {
+		kept := *m
+		kept.Properties = maps.Clone(m.Properties)
+		messages = append(messages, kept)
+	})
+	return messages, err
+}
+
 func TestSplitBatch(t *testing.T) {
 	body := batchEntry("one", "TAGS\x01a\x02") + batchEntry("two", "")
-	got, err := SplitBatch(Message{Topic: "orders", Body: []byte(body)})
+	got, err := splitBatch(Message{Topic: "orders", Body: []byte(body)})
 	if err != nil || len(got) != 2 || string(got[0].Body) != "one" || got[0].Properties["TAGS"] != "a" || string(got[1].Body) != "two" || got[1].Topic != "orders" {
 		t.Errorf("got %+v, %v", got, err)
 	}
 	for _, invalid := range []string{"", body[:len(body)-1], strings.Repeat(batchEntry("", ""), MaxBatch+1), batchEntry("", strings.Repeat("x", MaxProperties+1))} {
-		if _, err := SplitBatch(Message{Body: []byte(invalid)}); !errors.Is(err, ErrMalformed) {
+		if _, err := splitBatch(Message{Body: []byte(invalid)}); !errors.Is(err, ErrMalformed) {
 			t.Errorf("a batch of %d bytes: got %v", len(invalid), err)
 		}
 	}
@@ -87,7 +96,7 @@ func FuzzReadHeader(f *testing.F) {
 			t.Fatalf("a body of %d bytes", size)
 		}
 		c.Body, _ = io.ReadAll(io.LimitReader(r, int64(size)))
-		messages, _ := SplitBatch(Message{Body: c.Body})
+		messages, _ := splitBatch(Message{Body: c.Body})
 		for _, m := range messages {
 			if encoded := m.Append(nil); int(binary.BigEndian.Uint32(encoded)) != len(encoded) {
 				t.Fatalf("%+v has a wrong length", m)
