@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"geomq/broker/consume/virtual"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/batch"
@@ -153,6 +154,19 @@ func (r rocketMQNode) Login(user string) (string, []nats.Option) {
 
 func (r rocketMQNode) Publish(team string, messages []batch.Message, done func([]batch.Result)) (abandon func()) {
 	return r.shared.Broker.Splitter().Publish(team, messages, done)
+}
+
+func (r rocketMQNode) BindInbox(team string, receive func(subject, reply string, header, body []byte)) (inbox string, unbind func()) {
+	b := r.shared.Broker
+	inbox = nats.NewInbox() + virtual.LocalSuffix
+	if team == "" {
+		return inbox, b.Virtual().Bind(inbox, receive)
+	}
+	return inbox, b.Virtual().Bind(b.Teams().Inbox(team)+inbox, receive)
+}
+
+func (r rocketMQNode) Acknowledge(stream, consumer string, replies []byte) {
+	r.shared.Broker.Virtual().Acknowledge(stream, consumer, replies)
 }
 
 func (r rocketMQNode) Team(user string) *users.Team { return r.users.Now().TeamOf(user) }

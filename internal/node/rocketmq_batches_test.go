@@ -3,6 +3,8 @@ package node_test
 import (
 	"context"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -11,8 +13,11 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"geomq/configs"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
+	"geomq/internal/node/messaging/rocketmq"
+	"geomq/internal/node/messaging/rocketmq/remoting"
 	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 )
@@ -160,4 +165,45 @@ func TestRocketMQReaderSkipsMessageDeletedSinceItsLastPull(t *testing.T) {
 		t.Fatal(out)
 	}
 	read(want[201:])
+}
+
+func TestRocketMQGroupsBypassTheListenersConnection(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, func(c *configs.Config) {
+		withRocketMQ(c)
+		c.UsersFile = filepath.Join(t.TempDir(), "users.yaml")
+		c.Gossip.Key = "MDEyMzQ1Njc4OWFiY2RlZg=="
+		must.NoError(t, os.WriteFile(c.UsersFile, fmt.Appendf(nil, `unlisted: allow
+teams: [{name: shop, read: [ORDERS], groups: [shop--orders], create_groups: true}]
+users: [{name: shop, password: %s, team: shop}, {name: all, password: %[1]s}]
+`, quickHash(t, "secret")), 0o600))
+		c.RocketMQ.AccessKeys = []configs.AccessKey{{Key: "shop", Secret: "secret", User: "shop"}, {Key: "all", Secret: "secret", User: "all"}}
+	}, "us-east")
+	bodies := sequenceOf(2000, "%100d")
+	var queues []*remotingQueue
+	for _, user := range []string{"shop", "all"} {
+		c := w.remoting("us-east")
+		c.key = user
+		q := c.consume(user, false)
+		q.pull(1) // creates the group
+		queues = append(queues, q)
+	}
+	queues[1].call(remoting.SendBatch, remoting.Fields{"b": "orders"}, batchOf(bodies...), remoting.Success)
+	for _, q := range queues {
+		q.receive(bodies...)
+		q.commit()
+		awaitAcknowledged(t, w.client("us-east"), q.group+"--orders", uint64(len(bodies)), 0)
+	}
+	listeners := 0
+	for _, c := range must.Get(w.nodes["us-east"].Broker().Connections())(t) {
+		if c.Name == rocketmq.ConnectionName {
+			listeners++
+			if limit := int64(20 * len(bodies)); c.InBytes > limit || c.OutBytes > limit {
+				t.Errorf("the connection of %s has sent %d bytes, and received %d", c.AuthorizedUser, c.InBytes, c.OutBytes)
+			}
+		}
+	}
+	if listeners == 0 {
+		t.Error("the listener has no connection")
+	}
 }

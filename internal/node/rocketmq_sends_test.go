@@ -143,8 +143,8 @@ func TestRocketMQSendsFollowTheUsersFile(t *testing.T) {
 		c.RocketMQ.AccessKeys = []configs.AccessKey{{Key: "key", Secret: "secret", User: "ann"}}
 	}, "us-east")
 	c := w.remoting("us-east")
-	fields := remoting.Fields{"b": "orders", "AccessKey": "key"}
-	fields["Signature"] = (&remoting.Command{Fields: fields}).Signature("secret")
+	c.key = "key"
+	fields := remoting.Fields{"b": "orders"}
 	for _, step := range []struct {
 		users   string
 		allowed bool

@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net"
 	"os"
 	"slices"
@@ -30,7 +31,8 @@ type remotingClient struct {
 	conn   net.Conn
 	r      *bufio.Reader
 	opaque int32
-	old    bool // it has the version of the Java client 4.9.4 instead of 4.9.8
+	key    string // the access key with which it signs requests, if any
+	old    bool   // it has the version of the Java client 4.9.4 instead of 4.9.8
 }
 
 func withRocketMQ(c *configs.Config) {
@@ -55,6 +57,12 @@ func (w *deployment) remoting(at geo.Region) (c *remotingClient) {
 func (c *remotingClient) try(code int, fields remoting.Fields, body string) (*remoting.Command, error) {
 	c.opaque++
 	_ = c.conn.SetDeadline(time.Now().Add(startTimeout))
+	if c.key != "" {
+		signed := remoting.Fields{"AccessKey": c.key}
+		maps.Copy(signed, fields)
+		signed["Signature"] = (&remoting.Command{Fields: signed, Body: []byte(body)}).Signature("secret")
+		fields = signed
+	}
 	frame := (&remoting.Command{Code: code, Opaque: c.opaque, Fields: fields, Body: []byte(body)}).Append(nil)
 	if !c.old {
 		frame = bytes.Replace(frame, []byte(`"version":401`), []byte(`"version":409`), 1)

@@ -92,7 +92,8 @@
 // messages. The broker that sent a pack accepts a list of acknowledgements. One acknowledgement for everything below an
 // offset would not work, because other members' messages lie in between. If the
 // acknowledgements are observed for a handover, the broker publishes each one, so other regions need not
-// know about batches. packed.go in package group has the format.
+// know about batches. packed.go in package group has the format. A client in the same process can receive packs and send
+// acknowledgements without the server (local.go).
 //
 // # Departures
 //

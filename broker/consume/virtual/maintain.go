@@ -33,7 +33,7 @@ func (s *session) tick() {
 		return
 	}
 	if err == nil {
-		s.sender = sender
+		s.sender = localSender{sender, &s.relay.local}
 	}
 	now := time.Now()
 	s.tickedAt = now

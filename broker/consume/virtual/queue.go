@@ -1,6 +1,7 @@
 package virtual
 
 import (
+	"sync"
 	"time"
 
 	"geomq/broker/consume/cursors"
@@ -19,14 +20,26 @@ type message struct {
 type queue struct {
 	messages []message
 	fresh    uint64 // the number of first deliveries among them
+	// memory has the array of messages from its start, with the length 0. An empty queue has none.
+	memory *[]message
 }
+
+var queueMemory = sync.Pool{New: func() any { return new([]message) }}
 
 func (q *queue) len() int { return len(q.messages) }
 
 func (q *queue) first() *message { return &q.messages[0] }
 
 func (q *queue) push(m message) {
+	if q.memory == nil {
+		q.memory = queueMemory.Get().(*[]message)
+		q.messages = *q.memory
+	}
+	grows := len(q.messages) == cap(q.messages)
 	q.messages = append(q.messages, m)
+	if grows {
+		*q.memory = q.messages[:0]
+	}
 	if m.Count == 1 {
 		q.fresh++
 	}
@@ -36,6 +49,11 @@ func (q *queue) pop() message {
 	m := q.messages[0]
 	q.messages[0] = message{}
 	q.messages = q.messages[1:]
+	if len(q.messages) == 0 {
+		queueMemory.Put(q.memory)
+		q.memory = nil
+		q.messages = nil
+	}
 	if m.Count == 1 {
 		q.fresh--
 	}

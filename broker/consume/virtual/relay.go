@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -34,6 +35,7 @@ type relay struct {
 	returner   *returner
 	sessions   *sessionTable
 
+	local   sync.Map // has a Receiver for each inbox of Server.Bind
 	members members
 	waiting atomic.Int64 // pull requests in all sessions
 }
@@ -123,7 +125,7 @@ func (rl *relay) openSession(stream Stream, name string, e *ephemeral) (*session
 	if err != nil {
 		return nil, err
 	}
-	one := &session{relay: rl, sender: sender, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
+	one := &session{relay: rl, sender: localSender{sender, &rl.local}, stream: stream, name: name, ephemeral: e, lastActive: time.Now()}
 	// A slow member gets a new session for each fetch. If all began at the same part, that one would starve the others.
 	one.turn = rand.IntN(math.MaxInt16)
 	if e != nil {

@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/broker/consume/cursors"
@@ -41,6 +42,8 @@ type Server struct {
 	consumers  *consumerAPI
 	streams    *streamAPI
 	directGets *directGets
+
+	acks atomic.Pointer[batchedAcks] // of the last server
 }
 
 // New returns a Server. It answers API requests at once, and delivers messages while Run is running.
@@ -143,6 +146,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 	if err != nil {
 		return err
 	}
+	s.acks.Store(&acks)
 	cleanup := []func(){stopAcks}
 	defer func() {
 		for _, unsubscribe := range cleanup {

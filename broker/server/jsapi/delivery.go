@@ -41,12 +41,12 @@ func ParseDelivery(subject []byte) (d Delivery, ok bool) {
 		return d, false
 	}
 	for range skip {
-		_, rest, _ = bytes.Cut(rest, dot)
+		_, rest = cutToken(rest)
 	}
 	var time uint64
 	for _, field := range [...]*uint64{&d.Count, &d.Stream, &d.Consumer, &time, &d.Pending} {
 		var token []byte
-		token, rest, _ = bytes.Cut(rest, dot)
+		token, rest = cutToken(rest)
 		if *field, ok = Decimal(token); !ok {
 			return d, false
 		}
@@ -56,6 +56,16 @@ func ParseDelivery(subject []byte) (d Delivery, ok bool) {
 }
 
 var dot = []byte(".")
+
+// cutToken is much faster than bytes.Cut for a token of a few bytes.
+func cutToken(subject []byte) (token, rest []byte) {
+	for i, c := range subject {
+		if c == '.' {
+			return subject[:i], subject[i+1:]
+		}
+	}
+	return subject, nil
+}
 
 // Decimal parses a number of at most 19 digits.
 func Decimal(token []byte) (n uint64, ok bool) {

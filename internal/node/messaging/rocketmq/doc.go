@@ -1,5 +1,6 @@
 // Package rocketmq serves applications that use RocketMQ's Remoting protocol. A [Server] is name server and broker on
-// one port. It uses its node's broker with the rights of each access key's user: as a NATS client, and directly for sends.
+// one port. It uses its node's broker with the rights of each access key's user: as a NATS client, but sends, the
+// deliveries of groups and their batched acknowledgements stay within the process.
 // docs/rocketmq.md is the user's guide.
 //
 // These files do not depend on how requests are transported:

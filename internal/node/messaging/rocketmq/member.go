@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"iter"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -49,7 +50,7 @@ type member struct {
 	parts    map[string]*part // by stream
 	// broker accepts batches of acknowledgements. It is empty until a pack has arrived.
 	broker  string
-	scratch []byte // reused by publishList
+	scratch []byte // reused by lists
 	// ready and readyBytes count the messages that no client has taken.
 	ready, readyBytes int
 	fetched           int64         // the bytes of all deliveries
@@ -62,6 +63,7 @@ type member struct {
 // part is the member's state on one CommitLog.
 type part struct {
 	stream, consumer string
+	log              geo.LogName
 	queue            int
 	leases           map[uint64]*lease // by offset
 	ready            []*lease          // the leases that no client has taken, by ascending offset
@@ -162,7 +164,7 @@ func (m *member) partOf(d *delivery) *part {
 	p := m.parts[d.stream]
 	if p == nil {
 		id, _ := geo.ParseCommitLog(d.stream) // a log's stream name has no other parts
-		p = &part{stream: d.stream, consumer: d.consumer, queue: max(int(id.Queue), 0), leases: map[uint64]*lease{}}
+		p = &part{stream: d.stream, consumer: d.consumer, log: id.Log, queue: max(int(id.Queue), 0), leases: map[uint64]*lease{}}
 		m.parts[d.stream] = p
 	}
 	return p
@@ -184,7 +186,10 @@ func (m *member) receive(d *delivery, more bool) {
 		l.failures = m.session.server.failures.before(l)
 		p.leases[l.offset] = l
 		// A message that was released or sent back must not wait behind the backlog.
-		i, _ := slices.BinarySearchFunc(p.ready, l, func(a, b *lease) int { return cmp.Compare(a.offset, b.offset) })
+		i := len(p.ready)
+		if i > 0 && l.offset < p.ready[i-1].offset {
+			i, _ = slices.BinarySearchFunc(p.ready, l, func(a, b *lease) int { return cmp.Compare(a.offset, b.offset) })
+		}
 		p.ready = slices.Insert(p.ready, i, l)
 		m.ready, m.readyBytes = m.ready+1, m.readyBytes+l.message.size()
 	}
@@ -301,25 +306,31 @@ func (m *member) end(reply string, leases []*lease) {
 		}
 	}
 	for p, replies := range listed {
-		if batched {
-			m.publishList(group.AckBatchSubject(p.stream, p.consumer, m.broker), replies)
-		} else {
-			m.publishList(group.ReturnSubject(p.stream, p.consumer), replies)
+		for list := range m.lists(replies) {
+			if batched {
+				m.session.acknowledge(p, m.broker, list)
+			} else {
+				_ = m.session.nc.Publish(group.ReturnSubject(p.stream, p.consumer), list)
+			}
 		}
 	}
 }
 
-// publishList publishes reply subjects, one on each line, in as few messages as possible. The broker serves requests to return
-// messages concurrently, so only those of a single request are redelivered in order.
-func (m *member) publishList(subject string, all []string) {
-	perMessage := max(int(m.session.nc.MaxPayload()>>10), group.MaxReturned) // a reply subject has less than 1 KiB
-	for replies := range slices.Chunk(all, perMessage) {
-		m.scratch = m.scratch[:0]
-		for _, reply := range replies {
-			m.scratch = append(m.scratch, reply...)
-			m.scratch = append(m.scratch, '\n')
+// lists yields reply subjects, one on each line, in as few payloads as possible. Each is valid until the next. The broker serves
+// requests to return messages concurrently, so only those of a single request are redelivered in order.
+func (m *member) lists(all []string) iter.Seq[[]byte] {
+	return func(yield func([]byte) bool) {
+		perMessage := max(int(m.session.nc.MaxPayload()>>10), group.MaxReturned) // a reply subject has less than 1 KiB
+		for replies := range slices.Chunk(all, perMessage) {
+			m.scratch = m.scratch[:0]
+			for _, reply := range replies {
+				m.scratch = append(m.scratch, reply...)
+				m.scratch = append(m.scratch, '\n')
+			}
+			if !yield(m.scratch) {
+				return
+			}
 		}
-		_ = m.session.nc.Publish(subject, m.scratch)
 	}
 }
 

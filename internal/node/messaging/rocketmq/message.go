@@ -53,7 +53,8 @@ func delayOf(level int64) time.Duration {
 // isReserved reports whether NATS, geomq or this package interprets a header.
 func isReserved(name string) bool {
 	for _, prefix := range [...]string{"Nats-", "Geomq-", "Gq-", "Rmq-", "Deliver-", "Dead-Letter-", "Later-"} {
-		if len(name) >= len(prefix) && strings.EqualFold(name[:len(prefix)], prefix) {
+		const lowerCase = 0x20
+		if len(name) >= len(prefix) && name[0]|lowerCase == prefix[0]|lowerCase && strings.EqualFold(name[:len(prefix)], prefix) {
 			return true
 		}
 	}
@@ -202,6 +203,9 @@ type converter struct {
 	// stream is that of the last message. origin is its region, and base the location of its offset 0.
 	stream, origin string
 	base           int64
+	// bornHost is the last sender's address, and bornText its form in a header.
+	bornHost netip.AddrPort
+	bornText string
 }
 
 // convert is like fromLog, but the result is valid only until the next call.
@@ -228,7 +232,7 @@ func (c *converter) convert(t *topic, s *stored) *remoting.Message {
 	if t.isDeadLetters() {
 		m.Properties["RETRY_TOPIC"], _ = splitSubject(subject)
 	}
-	if setOrigin(m, s.header.get(headerOrigin)) {
+	if c.setOrigin(m, s.header.get(headerOrigin)) {
 		return m
 	}
 	// A NATS client has published the message.
@@ -271,12 +275,12 @@ func (c *converter) properties(h header) remoting.Fields {
 }
 
 // setOrigin sets the fields that headerOrigin holds, and reports whether its value has them.
-func setOrigin(m *remoting.Message, value string) bool {
-	fields := make([]string, 0, 4)
-	for field := range strings.FieldsSeq(value) {
-		fields = append(fields, field)
+func (c *converter) setOrigin(m *remoting.Message, value string) bool {
+	var fields [4]string
+	for i := range fields {
+		fields[i], value, _ = strings.Cut(value, " ")
 	}
-	if len(fields) != 4 {
+	if slices.Contains(fields[:], "") || value != "" {
 		return false
 	}
 	flag, _ := strconv.ParseInt(fields[0], 10, 32)
@@ -285,7 +289,11 @@ func setOrigin(m *remoting.Message, value string) bool {
 	m.Flag = int32(flag)
 	m.SysFlag = int32(compression) & (remoting.Compressed | remoting.CompressionMask)
 	m.Born = time.UnixMilli(born)
-	m.BornHost, _ = netip.ParseAddrPort(fields[3])
+	if fields[3] != c.bornText {
+		c.bornText = strings.Clone(fields[3])
+		c.bornHost, _ = netip.ParseAddrPort(fields[3])
+	}
+	m.BornHost = c.bornHost
 	return true
 }
 

@@ -23,7 +23,9 @@ func newSession(t *testing.T) *session {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Storage: jetstream.MemoryStorage}); err != nil {
 		t.Fatal(err)
 	}
-	return &session{nc: nc, js: js}
+	session := sessionOn(nc)
+	session.js = js
+	return session
 }
 
 // The broker may send a message just as a read is interrupted. The next read must return it, although no later message

@@ -61,6 +61,11 @@ type Node interface {
 	Login(user string) (url string, options []nats.Option)
 	// Publish stores messages with the rights of a team, or with all rights if it is empty, as publish.Splitter.Publish does.
 	Publish(team string, messages []batch.Message, done func([]batch.Result)) (abandon func())
+	// BindInbox returns a new inbox for a pull request of a team, or of a user without one. Until unbind is called, the broker may pass its
+	// messages to receive instead of its subscription. receive must not block, and must not keep header or body.
+	BindInbox(team string, receive func(subject, reply string, header, body []byte)) (inbox string, unbind func())
+	// Acknowledge is like a message to group.AckBatchSubject, whatever the rights of any user.
+	Acknowledge(stream, consumer string, replies []byte)
 	// Conn returns the node's own connection to its broker.
 	Conn() *nats.Conn
 	// Team returns the current rights of a user, or nil if the user has all rights.

@@ -1,6 +1,7 @@
 package rocketmq
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -55,7 +56,7 @@ func (s *session) open(ctx context.Context) error {
 	}
 	// An acknowledgement must not be buffered while the connection is down, and a user who is removed may be added again.
 	nc, err := nats.Connect(url, append(options, nats.MaxReconnects(-1), nats.ReconnectWait(250*time.Millisecond), nats.ReconnectBufSize(-1),
-		nats.IgnoreAuthErrorAbort(), nats.SyncQueueLen(2*maxPullMessages))...)
+		nats.IgnoreAuthErrorAbort())...)
 	if err != nil {
 		producer.Close()
 		return err
@@ -101,14 +102,14 @@ type pullRequest struct {
 // pull sends a pull request, and calls receive for each message until the request ends. more reports whether the next
 // message has already arrived. If ctx ends first, pull cancels the request and still passes on the messages in flight.
 func (s *session) pull(ctx context.Context, stream, consumer string, request pullRequest, receive func(d *delivery, more bool)) error {
-	inbox, err := s.nc.SubscribeSync(nats.NewInbox())
+	arrived := make(chan *nats.Msg, request.Batch+2) // a status ends the request, and another answers its cancellation
+	name, unbind := s.bindInbox(arrived)
+	defer unbind()
+	inbox, err := s.nc.ChanSubscribe(name, arrived)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = inbox.Unsubscribe() }() // fails only if it has been drained, or the connection is closed
-	if err := inbox.SetPendingLimits(-1, -1); err != nil {
-		return err
-	}
 	if request.memory != nil {
 		unbind := s.server.cfg.Memory.Bind(inbox.Subject, request.memory)
 		defer unbind()
@@ -121,21 +122,27 @@ func (s *session) pull(ctx context.Context, stream, consumer string, request pul
 	}
 	// A message that is on its way to a closed inbox is redelivered only after the ack wait. The inbox therefore stays open
 	// until the broker has answered the cancellation, with a status that follows its last message.
+	waiting, stopWaiting := context.WithTimeout(context.Background(), request.Expires+time.Second)
+	defer stopWaiting()
 	stop := context.AfterFunc(ctx, func() {
 		_ = s.nc.PublishRequest(subject, inbox.Subject, []byte(group.CancelPulls)) // otherwise the timer ends the pull
-		time.AfterFunc(statusTimeout, func() { _ = inbox.Drain() })
+		time.AfterFunc(statusTimeout, func() {
+			if inbox.Drain() == nil {
+				_ = s.nc.FlushTimeout(statusTimeout) // otherwise the messages in flight are redelivered
+			}
+			stopWaiting()
+		})
 	})
 	defer stop()
 
-	deadline := time.Now().Add(request.Expires + time.Second)
 	for left := request.Batch; left > 0; {
-		m, err := inbox.NextMsg(time.Until(deadline))
-		ended := err != nil || m.Reply == ""
+		m := nextMessage(waiting, arrived)
+		ended := m == nil || m.Reply == ""
 		switch {
 		case ended && ctx.Err() != nil:
 			return nil
-		case err != nil:
-			return err
+		case m == nil:
+			return nats.ErrTimeout
 		case ended:
 			return statusError(m.Header)
 		}
@@ -143,13 +150,55 @@ func (s *session) pull(ctx context.Context, stream, consumer string, request pul
 		if err != nil {
 			return err
 		}
-		pending, _, _ := inbox.Pending()
 		for i := range deliveries {
-			receive(&deliveries[i], pending > 0 || i < len(deliveries)-1)
+			receive(&deliveries[i], len(arrived) > 0 || i < len(deliveries)-1)
 		}
 		left -= len(deliveries)
 	}
 	return nil
+}
+
+// bindInbox returns an inbox whose messages the broker may put into a channel directly.
+func (s *session) bindInbox(arrived chan<- *nats.Msg) (inbox string, unbind func()) {
+	var team string
+	if rights := s.team(); rights != nil {
+		team = rights.Name
+	}
+	return s.server.cfg.Node.BindInbox(team, func(subject, reply string, header, body []byte) {
+		m := &nats.Msg{Subject: subject, Reply: reply, Data: bytes.Clone(body)}
+		if len(header) > 0 {
+			m.Header, _ = nats.DecodeHeadersMsg(header) // as in nats.go, a message with a malformed block has no headers
+		}
+		select {
+		case arrived <- m:
+		default: // it has not been requested
+		}
+	})
+}
+
+// nextMessage returns nil once ctx has ended and all messages have been taken.
+func nextMessage(ctx context.Context, arrived <-chan *nats.Msg) *nats.Msg {
+	select {
+	case m := <-arrived:
+		return m
+	case <-ctx.Done():
+	}
+	select {
+	case m := <-arrived:
+		return m
+	default:
+		return nil
+	}
+}
+
+// acknowledge acknowledges the deliveries whose reply subjects are the lines of replies, and which a broker has sent in packs.
+func (s *session) acknowledge(p *part, broker string, replies []byte) {
+	// The broker closes the connection of a user who may no longer log in.
+	if s.nc.IsConnected() && s.team().UsesGroup(p.consumer, p.log) {
+		s.server.cfg.Node.Acknowledge(p.stream, p.consumer, replies)
+		return
+	}
+	_ = s.nc.Publish(group.AckBatchSubject(p.stream, p.consumer, broker), replies) // the broker decides on other rights
 }
 
 // statusError returns the error for the status that has ended a pull request, or nil if it has ended normally.
