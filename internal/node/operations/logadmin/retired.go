@@ -121,6 +121,8 @@ func (r *RetiredLogs) Wake() { r.wake.Notify() }
 // admit unblocks the topics once their streams are closed or belong to the cluster's other brokers. Those of a closed stream
 // would block other logs with overlapping topics. A slave blocks producers anyway.
 func (r *RetiredLogs) admit() {
+	configured := r.Settings.Current().TopicsExcept("") // a reload has added these again, and their logs admit them
+	r.Blocked = slices.DeleteFunc(r.Blocked, func(topic geo.Topic) bool { return slices.Contains(configured, topic) })
 	if len(r.Blocked) > 0 && r.Broker.Gate().Admit(r.Blocked) == nil {
 		r.Blocked = nil
 	}
