@@ -24,6 +24,8 @@ const (
 	maxMessagesInFlight, maxBytesInFlight = 4000, 32 << 20
 	// watchDelay is how long an attempt may take before the listener checks whether it should still wait for it.
 	watchDelay = 250 * time.Millisecond
+	// slowedInterval is how often a send checks whether the broker has memory again.
+	slowedInterval = 5 * time.Millisecond
 )
 
 // sendWindow limits the messages in flight. The zero value is ready to use.
@@ -120,6 +122,9 @@ func (s *Server) explain(log *configs.Log, results []sendResult) []sendResult {
 func (s *session) publish(messages []*logMessage, deadline time.Time, done func([]sendResult)) (abandon func()) {
 	encoded, size := encodeBatch(messages)
 	team, refused := s.publishingTeam()
+	if refused.Code == remoting.Success && !s.server.awaitMemory(deadline) {
+		refused = sendResult{Code: remoting.Unavailable, Reason: "the broker has slowed its producers to stay within its memory budget"}
+	}
 	if refused.Code == remoting.Success && !s.window.acquire(len(messages), size, deadline) {
 		refused = sendResult{Code: remoting.Unavailable, Reason: "the user's earlier messages have not been stored in time"}
 	}
@@ -135,6 +140,16 @@ func (s *session) publish(messages []*logMessage, deadline time.Time, done func(
 		}
 		done(converted)
 	})
+}
+
+// awaitMemory blocks while the broker reads its own producers slowly. It reports false if it still does at the deadline.
+func (s *Server) awaitMemory(deadline time.Time) bool {
+	for budget := s.cfg.Memory; budget != nil && budget.Events.SlowedSince.Load() != nil; time.Sleep(slowedInterval) {
+		if time.Now().After(deadline) {
+			return false
+		}
+	}
+	return true
 }
 
 // produce is like publish for delayed and transactional messages. A NATS service receives them, and not a log.
