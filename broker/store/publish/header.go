@@ -78,6 +78,12 @@ func withoutStatus(block []byte) []byte {
 	return block
 }
 
+// headerOfCopy returns the header of a batched message for core subscribers. They may trust the client's identity in a header, which
+// the server sets only for a single publish.
+func headerOfCopy(block []byte) []byte {
+	return withoutTracing(withoutField(new([]byte), block, server.ClientInfoHdr))
+}
+
 // withoutTracing disables a message's trace, which every delivery would otherwise repeat.
 func withoutTracing(block []byte) []byte {
 	var value []byte // the server uses the first that is not empty

@@ -308,7 +308,7 @@ func (s *Server) handler(src source, connection uint64) func(*wire.Msg) {
 			}
 			queue := *s.out.queue.Load()
 			for copied := range s.subscribed(src.part, messages, connection) {
-				queue.Send(string(copied.Subject), "", copyReply, withoutTracing(copied.Header), copied.Body)
+				queue.Send(string(copied.Subject), "", copyReply, headerOfCopy(copied.Header), copied.Body)
 			}
 			s.ingester.PublishShare(src.part, m.Reply, messages, time.Now())
 		}

@@ -23,8 +23,9 @@ import (
 )
 
 const (
-	// maxPendingMessages limits the memory for results.
+	// These limit the messages of the requests that wait for one part, and for all. A part that is stalled leaves room for others.
 	maxPendingMessages = 200_000
+	maxAllPending      = 4 * maxPendingMessages
 	// maxTargets limits the cached subjects of queues, to which each change of a route adds.
 	maxTargets = 1 << 14
 )
@@ -68,6 +69,7 @@ type Splitter struct {
 	shares     map[uint64]*share     // the unanswered ones, by number
 	published  map[geo.CommitLog]int // how many of them have been sent on the connection
 	pending    int                   // the number of messages in unanswered requests
+	pendingAt  map[geo.CommitLog]int // the same, for the requests with an unanswered share of a part
 }
 
 // splitterConn is a Splitter's access to a running server.
@@ -80,7 +82,7 @@ type splitterConn struct {
 func NewSplitter(cfg SplitterConfig) *Splitter {
 	s := &Splitter{
 		cfg: cfg, inbox: internalPrefix + rand.Text() + ".",
-		targets: map[target]string{}, shares: map[uint64]*share{}, published: map[geo.CommitLog]int{},
+		targets: map[target]string{}, shares: map[uint64]*share{}, published: map[geo.CommitLog]int{}, pendingAt: map[geo.CommitLog]int{},
 	}
 	if local := cfg.Broker.Local; local != nil {
 		local.splitter = s
@@ -186,7 +188,8 @@ type share struct {
 }
 
 // Publish is like a request of a client in team, or of one with all rights if team is empty. It takes any number of messages, and does
-// not keep them. The messages of one goroutine's calls are stored in order. The caller must limit the unanswered messages.
+// not keep them. The messages of one goroutine's calls are stored in order, except that later ones may be stored after a
+// refusal. The caller must limit the unanswered messages.
 //
 // It calls done once, possibly before it returns. done must not block. There is no timeout, but abandon gives the unanswered
 // messages the status batch.Unknown.
@@ -197,6 +200,7 @@ func (s *Splitter) Publish(team string, messages []batch.Message, done func([]ba
 		return func() {}
 	}
 	r := &splitRequest{team: team, local: true, done: done}
+	s.split(c, r, messages)
 	s.publish(c, r, messages, 0)
 	return func() { s.abandon(r.shares) }
 }
@@ -218,21 +222,26 @@ func (s *Splitter) receive(c *splitterConn, team string, m *wire.Msg) {
 		respond([]batch.Result{{Status: batch.Refused, Code: 400, Description: err.Error()}})
 		return
 	}
-	s.mu.Lock()
-	overloaded := s.pending >= maxPendingMessages
-	s.mu.Unlock()
-	if overloaded {
+	timeout, _ := time.ParseDuration(string(entry.Value(m.Header, batch.TimeoutHeader))) // 0 if it is missing or invalid
+	timeout = cmp.Or(max(timeout, 0), batch.DefaultTimeout)
+	r := &splitRequest{team: team, done: respond}
+	s.split(c, r, messages)
+	if s.isOverloaded(r.shares) {
 		respond([]batch.Result{resultOf("", 0, server.NewJSStreamTooManyRequestsError())})
 		return
 	}
-	timeout, _ := time.ParseDuration(string(entry.Value(m.Header, batch.TimeoutHeader))) // 0 if it is missing or invalid
-	timeout = cmp.Or(max(timeout, 0), batch.DefaultTimeout)
-	s.publish(c, &splitRequest{team: team, done: respond}, messages, min(timeout, batch.MaxTimeout))
+	s.publish(c, r, messages, min(timeout, batch.MaxTimeout))
 }
 
-// publish serves a request, without a timeout if that is 0.
+func (s *Splitter) isOverloaded(shares []*share) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	isFull := func(sh *share) bool { return s.pendingAt[sh.part] >= maxPendingMessages }
+	return s.pending >= maxAllPending || slices.ContainsFunc(shares, isFull)
+}
+
+// publish serves a request that has been split, without a timeout if that is 0.
 func (s *Splitter) publish(c *splitterConn, r *splitRequest, messages []batch.Message, timeout time.Duration) {
-	s.split(c, r, messages)
 	if len(r.shares) == 0 {
 		r.done(r.results)
 		return
@@ -320,7 +329,7 @@ func (s *Splitter) copyToTeam(c *splitterConn, team, subject string, m batch.Mes
 	if !c.queue.HasSubscriber([]byte(inbox), c.ClientID()) || s.cfg.Teams.Redirected(team, subject) {
 		return false
 	}
-	c.queue.Send(inbox, "", "", withoutTracing(m.Header), m.Body)
+	c.queue.Send(inbox, "", "", headerOfCopy(m.Header), m.Body)
 	return true
 }
 
@@ -341,6 +350,7 @@ func (s *Splitter) register(r *splitRequest, timeout time.Duration) {
 		s.lastNumber++
 		sh.number = s.lastNumber
 		s.shares[sh.number] = sh
+		s.pendingAt[sh.part] += len(r.results)
 	}
 	if timeout > 0 {
 		r.timeout = time.AfterFunc(timeout, func() { s.abandon(r.shares) })
@@ -407,6 +417,10 @@ func (s *Splitter) complete(number uint64, answer *wire.Msg) {
 		}
 	}
 	r := sh.request
+	s.pendingAt[sh.part] -= len(r.results)
+	if s.pendingAt[sh.part] == 0 {
+		delete(s.pendingAt, sh.part)
+	}
 	for i, result := range sh.resultsOf(answer) {
 		r.results[sh.positions[i]] = result
 	}

@@ -236,7 +236,7 @@ func TestShareWithoutACommitTimesOutAsUnknown(t *testing.T) {
 	d.wantAck("orders.a", 2)
 }
 
-func TestPendingBatchesAreBounded(t *testing.T) {
+func TestPendingBatchesAreBoundedForEachPart(t *testing.T) {
 	d := newDeployment(t, newTestShard(t))
 	d.runSplitter()
 	messages := make([]batch.Message, batch.MaxMessages) // one share, and refusals that wait for it
@@ -247,8 +247,23 @@ func TestPendingBatchesAreBounded(t *testing.T) {
 		must.NoError(t, d.nc.PublishMsg(request))
 	}
 	wantResults(t, d.publishBatch(messages[0]), "refused 429/10167")
+	other := newTestShard(t)
+	other.create(payments, logPart)
+	other.run()
+	must.NoError(t, runServer(t, other, d.broker, Config{}).Update(t.Context(), partOf(payments)))
+	wantResults(t, d.publishBatch(message("payments.a", "b")), "stored PAYMENTS@us/1")
 	d.shard.run()
 	must.WaitFor(t, time.Second, "room for a batch", func() bool { return d.publishBatch(messages[0])[0].Status == batch.Stored })
+}
+
+func TestSubscribersReceiveNoForgedClientInfo(t *testing.T) {
+	d := newRunningDeployment(t)
+	d.runSplitter()
+	subscriber := must.Get(d.nc.SubscribeSync("orders.a"))(t)
+	wantResults(t, d.publishBatch(message("orders.a", "a", `Nats-Request-Info: {"acc": "other"}`, "Kept: 1")), "stored ORDERS@us/1")
+	if header := must.Get(subscriber.NextMsgWithContext(d.timeout()))(t).Header; len(header) != 1 || header.Get("Kept") != "1" {
+		t.Errorf("the subscriber has received the header %v", header)
+	}
 }
 
 func FuzzShareAnswer(f *testing.F) {
