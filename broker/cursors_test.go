@@ -360,26 +360,3 @@ func TestCursorPassesOtherTopicsOnlyWhileAMemberPulls(t *testing.T) {
 	r.publish(count + 1)
 	r.expectSubject(r.startCursor("STOPPED", "orders.>"), "orders.paid.first")
 }
-
-func TestCursorsAndStoreAgreeOnMatchingOffsets(t *testing.T) {
-	t.Parallel()
-	r := openGroupRegion(t, false)
-	topics := geo.Topics{"orders.0"}
-	sameMessages := geo.Topics{"*.0"} // no cursor has this filter, so the store is searched
-	must.NoError(r.t, errOf(r.log.MakeConsumer(deadline(t), consumers.Config{Name: "SOME", Topics: topics})))
-	const count = 300 // more matches than a cursor remembers
-	for i := range count {
-		must.NoError(r.t, errOf(r.js.Publish(deadline(t), fmt.Sprint("orders.", i%3), nil)))
-	}
-	for _, floor := range []geo.Offset{0, 250, 200} {
-		must.NoError(r.t, resetConsumer(deadline(t), r.log, "SOME", floor))
-		must.NoError(r.t, errOf(r.log.Consumer(deadline(t), "SOME")))
-		for i := range 2 * count {
-			offsets, limit := geo.Range{First: geo.Offset(i/2 + 1), Last: count}, 1+i%2*count
-			got := fmt.Sprint(r.log.Matching(topics, offsets, limit))
-			if want := fmt.Sprint(r.log.Matching(sameMessages, offsets, limit)); got != want {
-				t.Fatalf("with the cursor at %d, %d of %v are %s, want %s", floor, limit, offsets, got, want)
-			}
-		}
-	}
-}

@@ -14,6 +14,7 @@
 //
 // An encoded chunk can be read at three costs. Its [Meta], which includes a [Summary] of its subjects, is not compressed. Its
 // subjects, times and lengths are compressed apart from its headers and bodies. frame.go, format.go and summary.go have the byte formats.
+// An [Index] lists the offsets of each subject in several chunks, for searches that a summary cannot answer.
 //
 // Invalid bytes yield [ErrCorrupt], and never a panic. The functions are safe for concurrent use, and share a bounded number of
 // encoders and decoders. A Builder is not, but the chunks that it returns are immutable.

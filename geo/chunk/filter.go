@@ -7,7 +7,7 @@ import (
 	"geomq/geo"
 )
 
-// Filter is a set of topics, prepared for querying summaries.
+// Filter is a set of topics, prepared for querying summaries and indexes.
 type Filter struct {
 	topics   geo.Topics
 	patterns []pattern
@@ -18,6 +18,8 @@ type pattern struct {
 	open   bool     // the topic has ">"
 	// keys has the Bloom key of each literal token, and that of the subject if all tokens are literal.
 	keys []patternKey
+	// signature has the bits in mask of every subject that matches.
+	signature, mask uint64
 }
 
 type patternKey struct {
@@ -49,6 +51,9 @@ func NewFilter(topics geo.Topics) *Filter {
 		for position, token := range p.tokens {
 			if token != "*" {
 				p.keys = append(p.keys, patternKey{position, tokenKey(position, token)})
+				value, mask := signatureByte(position, token)
+				p.signature |= value
+				p.mask |= mask
 			}
 		}
 		if p.isLiteral() {
@@ -64,6 +69,16 @@ func (f *Filter) Matches(subject string) bool {
 	for i := range f.patterns {
 		topic := f.topics[i]
 		if string(topic) == subject || (!f.patterns[i].isLiteral() && topic.Matches(subject)) {
+			return true
+		}
+	}
+	return false
+}
+
+// mayMatch reports whether f may match a subject with that signature.
+func (f *Filter) mayMatch(signature uint64) bool {
+	for i := range f.patterns {
+		if p := &f.patterns[i]; signature&p.mask == p.signature {
 			return true
 		}
 	}

@@ -1,56 +1,36 @@
 package consumers
 
 import (
-	"errors"
+	"context"
 	"fmt"
 
 	"geomq/broker/log/part"
 	"geomq/geo"
 )
 
-// Matching returns the first offsets in r whose subjects match topics, at most limit, and the offset through which it has searched.
-// It reads this broker's copy of the log, and passes its holes.
-func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found geo.Ranges, through geo.Offset, err error) {
-	found, known := l.cursors.Matching(topics, r)
-	if known && found.Len() < uint64(limit) {
-		return found, r.Last, nil
-	}
+// Matching is part.Store.Matching for this broker's copy of the log.
+func (l *Log) Matching(topics geo.Topics, r geo.Range, limit int) (found part.Matches, err error) {
 	store, err := l.manager.cfg.Stores.Open(l.id)
+	if err == nil {
+		found, err = store.Matching(topics, r, limit)
+	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topics, err)
+		return part.Matches{}, fmt.Errorf("search %s for %s: %w", l.id, topics, err)
 	}
-	offsets, err := findMatching(store, topics, r, limit)
-	switch {
-	case err != nil:
-		return nil, 0, fmt.Errorf("search %s for %s: %w", l.id, topics, err)
-	case len(offsets) == limit:
-		return geo.RangesOf(offsets), offsets[limit-1], nil
-	}
-	return geo.RangesOf(offsets), r.Last, nil
+	return found, nil
 }
 
-func findMatching(store part.Store, topics geo.Topics, r geo.Range, limit int) (offsets []geo.Offset, _ error) {
-	collect := func(offset geo.Offset, subject string) bool {
-		if topics.Matches(subject) {
-			offsets = append(offsets, offset)
-		}
-		return len(offsets) < limit
-	}
-	r.Last = min(r.Last, store.Extent().Last) // a busy log must not prolong the search
-	for span := store.NextSpan(topics, r); span.Len() > 0; {
-		err := store.Subjects(span, collect)
-		hole, isHole := errors.AsType[*part.HoleError](err)
+// FirstMatching returns the first offset in r whose subject matches topics, or 0. It passes holes.
+func (l *Log) FirstMatching(ctx context.Context, topics geo.Topics, r geo.Range) (geo.Offset, error) {
+	for ctx.Err() == nil {
+		found, err := l.Matching(topics, r, 1)
 		switch {
-		case isHole && hole.Offsets.Last < span.Last:
-			span.First = hole.Offsets.Last + 1
-		case err != nil && !isHole:
-			return nil, err
-		case len(offsets) == limit:
-			return offsets, nil
-		default:
-			r.First = span.Last + 1
-			span = store.NextSpan(topics, r)
+		case err != nil || found.Through < r.First:
+			return 0, err
+		case len(found.Offsets) > 0:
+			return found.Through, nil
 		}
+		r.First = found.Through + 1
 	}
-	return offsets, nil
+	return 0, context.Cause(ctx)
 }

@@ -195,19 +195,3 @@ func (c Client) Export(ctx context.Context) ([]server.SnapshotConsumerState, err
 	slices.SortFunc(result.Exported, func(a, b server.SnapshotConsumerState) int { return cmp.Compare(a.Name, b.Name) })
 	return result.Exported, err
 }
-
-// Matching returns the offsets in a range whose subjects match topics. It returns false unless a cursor at this broker has that
-// filter, and has them in memory.
-func (c Client) Matching(topics geo.Topics, offsets geo.Range) (found geo.Ranges, known bool) {
-	p := c.service.find(c.id)
-	if p == nil || !p.serving() {
-		return nil, false
-	}
-	err := p.do(p.ctx, func() error {
-		if r := p.source.byFilter[topics.String()]; r != nil && slices.Equal(r.topics, topics) {
-			found, known = r.matchesIn(offsets)
-		}
-		return nil
-	})
-	return found, known && err == nil
-}

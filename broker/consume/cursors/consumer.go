@@ -60,7 +60,7 @@ type consumer struct {
 	relayed bool
 	// refused is set if the committer has not admitted the last message that was loaded.
 	refused bool
-	// These are set while the consumer is in leader.runnable, leader.hungry, committer.changed and committer.throttled.
+	// These are set while the consumer is in leader.cycle or runnable, leader.hungry, committer.changed and committer.throttled.
 	scheduled, hungry, unsaved, throttled bool
 }
 
@@ -155,7 +155,7 @@ func (c *consumer) close() {
 	}
 }
 
-// schedule makes the leader call serve in its next turn.
+// schedule makes the leader call serve, at the latest in its next cycle.
 func (c *consumer) schedule() {
 	if !c.scheduled {
 		c.scheduled = true

@@ -13,8 +13,24 @@ import (
 	"geomq/geo/group"
 )
 
-// turnBudget is the number of entries that a consumer may load before the others have their turn.
-const turnBudget = 1024
+// maxLoads is the number of entries that a consumer may load before the others have their turn.
+const maxLoads = 1024
+
+// budget limits the work of one consumer in one cycle of its leader. The zero value is unused.
+type budget struct {
+	loads int
+	// horizon is the end of the source's window from the first offset on, or 0 before that.
+	horizon geo.Offset
+}
+
+// spend reports whether the consumer may load or search an offset.
+func (b *budget) spend(offset, window geo.Offset) bool {
+	if b.loads == 0 {
+		b.horizon = offset + window
+	}
+	b.loads++
+	return b.loads <= maxLoads && offset <= b.horizon
+}
 
 // supply is the reason why a consumer has stopped delivering.
 type supply int
@@ -36,7 +52,8 @@ func (c *consumer) deliver(now time.Time) supply {
 		c.blockedAt = 0
 		return withheld
 	}
-	for budget := turnBudget; len(c.pulls.requests) > 0 || c.blockedAt != 0 || foundCopy; {
+	var budget budget
+	for len(c.pulls.requests) > 0 || c.blockedAt != 0 || foundCopy {
 		if c.refused && !c.part.out.admits(c, now) { // before a message is loaded in vain
 			break
 		}
@@ -82,16 +99,23 @@ func (c *consumer) paused(now time.Time) bool {
 }
 
 // peek returns the next message, or the reason why there is none. It passes the offsets before it.
-func (c *consumer) peek(form part.Form, budget *int, now time.Time) (*entry.Entry, supply) {
+func (c *consumer) peek(form part.Form, budget *budget, now time.Time) (*entry.Entry, supply) {
 	c.blockedAt = 0
-	for *budget > 0 {
-		*budget--
+	for {
 		offset, due := c.cursor.NextDue()
 		if !due {
 			var supply supply
 			if offset, supply = c.nextNew(); supply != available {
 				return nil, supply
 			}
+		}
+		if !budget.spend(offset, c.part.source.window) {
+			c.schedule()
+			return nil, available
+		}
+		if !due && c.reader.mustSearch(offset) {
+			c.reader.search(offset)
+			continue
 		}
 		e, removedThrough := c.part.source.load(offset, form)
 		delivered := due && c.cursor.Leases()[offset].Deliveries > 0 // perhaps under an earlier filter
@@ -113,11 +137,9 @@ func (c *consumer) peek(form part.Form, budget *int, now time.Time) (*entry.Entr
 			c.cursor.Skip(removedThrough)
 			c.reader.passRemoved(removedThrough)
 		default:
-			c.cursor.Pass(c.reader.passOthers(offset, budget))
+			c.cursor.Pass(offset)
 		}
 	}
-	c.schedule()
-	return nil, available
 }
 
 // nextNew returns the next offset that may have a message which has not been delivered yet.
@@ -132,6 +154,7 @@ func (c *consumer) nextNew() (geo.Offset, supply) {
 	}
 	offset, found := c.reader.next(last)
 	if !found {
+		c.passUnread(c.reader.unknown.First - 1) // the end of its last search
 		return 0, drained
 	}
 	c.passUnread(offset - 1)

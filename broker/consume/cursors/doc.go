@@ -6,7 +6,8 @@
 // interfaces in [Config], which the scripts in testdata replace with fakes. The leader of a part consists of these:
 //
 //   - The intake queues pull requests, acknowledgements and fetches.
-//   - The source reads the part, and notifies each cursor's reader of the new messages that match its filter.
+//   - The source reads the part, and notifies each cursor's reader of the new messages that match its filter. A reader that is further
+//     behind searches the store.
 //   - A consumer matches the messages of one cursor (package machine) to its waiting requests (package demand).
 //   - For groups, the confirmation gate holds back the messages that other regions have yet to confirm, and a copy filter skips those
 //     that the group has processed in another part.

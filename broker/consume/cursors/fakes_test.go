@@ -34,7 +34,9 @@ type world struct {
 	first                      geo.Offset
 	absent, corrupt, explained geo.Ranges
 	suspected                  geo.Ranges
-	loads                      int
+	// loads counts the entries that were read whole. cached has their most recent blocks, and cacheMisses counts the others.
+	loads, cacheMisses int
+	cached             []geo.Block
 
 	batches    [][]byte
 	loadedTerm int    // counts the leaders that have loaded them
@@ -244,6 +246,9 @@ type fakeStore struct {
 	loaded entry.Entry // reused, as in a real store
 }
 
+// entryBytes is the size that the extent reports for each entry.
+const entryBytes = 1000
+
 // maxTurns is far above the number of turns that one line of a script needs.
 const maxTurns = 2000
 
@@ -264,7 +269,10 @@ func (w *world) extent() geo.Range {
 
 func (s *fakeStore) Extent() part.Extent {
 	defer s.lock()()
-	return part.Extent{Range: s.extent(), Absent: s.absent.Intersect(s.extent()).Len()}
+	extent := part.Extent{Range: s.extent(), Absent: s.absent.Intersect(s.extent()).Len()}
+	extent.Entries = extent.Len() - extent.Absent
+	extent.Bytes = entryBytes * extent.Entries
+	return extent
 }
 
 func (s *fakeStore) Holes() (geo.Ranges, error) {
@@ -273,6 +281,24 @@ func (s *fakeStore) Holes() (geo.Ranges, error) {
 }
 
 func (s *fakeStore) Read(r geo.Range, _ part.Form, yield func(*entry.Entry) bool) error {
+	s.noteLoad(geo.BlockOf(r.First))
+	return s.read(r, yield)
+}
+
+// noteLoad simulates a cache with twice the size of a source's window.
+func (w *world) noteLoad(block geo.Block) {
+	const cachedBlocks = 2 * windowBytes / entryBytes / geo.BlockSize
+	defer w.lock()()
+	w.loads++
+	if at := slices.Index(w.cached, block); at >= 0 {
+		w.cached = slices.Delete(w.cached, at, at+1)
+	} else {
+		w.cacheMisses++
+	}
+	w.cached = append(w.cached[max(len(w.cached)+1-cachedBlocks, 0):], block)
+}
+
+func (s *fakeStore) read(r geo.Range, yield func(*entry.Entry) bool) error {
 	r = r.Intersect(s.Extent().Range)
 	for offset := r.First; offset <= r.Last; offset++ {
 		if err := s.load(offset); err != nil || !yield(&s.loaded) {
@@ -284,7 +310,6 @@ func (s *fakeStore) Read(r geo.Range, _ part.Form, yield func(*entry.Entry) bool
 
 func (s *fakeStore) load(offset geo.Offset) error {
 	defer s.lock()()
-	s.loads++
 	rest := s.absent.Intersect(geo.Range{First: offset, Last: math.MaxInt64})
 	switch {
 	case s.crashed():
@@ -299,7 +324,7 @@ func (s *fakeStore) load(offset geo.Offset) error {
 }
 
 func (s *fakeStore) Subjects(r geo.Range, yield func(geo.Offset, string) bool) error {
-	return s.Read(r, part.Escaped, func(e *entry.Entry) bool { return yield(e.Offset, string(e.Subject)) })
+	return s.read(r, func(e *entry.Entry) bool { return yield(e.Offset, string(e.Subject)) })
 }
 
 // search returns the entries of the index that match topics, and the last offset of the part.
@@ -314,18 +339,30 @@ func (s *fakeStore) search(topics geo.Topics) (found []entry.Entry, end geo.Offs
 	return found, s.extent().Last
 }
 
-func (s *fakeStore) Span(topics geo.Topics) geo.Range {
-	if found, _ := s.search(topics); len(found) > 0 {
-		return geo.Range{First: found[0].Offset, Last: found[len(found)-1].Offset}
+func (s *fakeStore) Matching(topics geo.Topics, r geo.Range, limit int) (found part.Matches, _ error) {
+	defer s.lock()()
+	var offsets, holes []geo.Offset
+	for found.Through = r.First - 1; found.Through < min(r.Last, s.extent().Last) && len(offsets) < limit; {
+		found.Through++
+		switch offset := found.Through; {
+		case offset < s.first || s.absent.Contains(offset) || s.corrupt.Contains(offset):
+			holes = append(holes, offset)
+			found.Corrupt = found.Corrupt || s.corrupt.Contains(offset)
+		case topics.Matches(string(s.entries[offset-1].Subject)):
+			offsets = append(offsets, offset)
+		}
 	}
-	return geo.Range{First: 1}
+	found.Offsets = geo.RangesOf(offsets)
+	found.Holes = geo.RangesOf(holes)
+	return found, nil
 }
 
-func (s *fakeStore) NextSpan(topics geo.Topics, r geo.Range) geo.Range {
-	return r.Intersect(s.Span(topics))
+func (s *fakeStore) Last(topics geo.Topics) (geo.Offset, error) {
+	if found, _ := s.search(topics); len(found) > 0 {
+		return found[len(found)-1].Offset, nil
+	}
+	return 0, nil
 }
-
-func (s *fakeStore) Last(topics geo.Topics) (geo.Offset, error) { return s.Span(topics).Last, nil }
 
 func (s *fakeStore) OffsetAt(t time.Time) geo.Offset {
 	found, end := s.search(nil)

@@ -1,8 +1,10 @@
 package cursors
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,6 +25,8 @@ const (
 	// flushTimeout limits the last write of a part that stops.
 	flushTimeout      = time.Second
 	loadRetryInterval = 20 * time.Millisecond
+	// turnWork is the work of the source after which a turn serves no further consumer, so that operations get the lock.
+	turnWork = 256
 )
 
 var (
@@ -48,7 +52,8 @@ type leader struct {
 	out       *committer
 	gate      confirmationGate
 	consumers map[string]*consumer
-	runnable  []*consumer // those that may have work
+	cycle     []*consumer // those that have yet to be served in this cycle
+	runnable  []*consumer // the others that may have work
 	hungry    int         // the number of consumers whose members wait for a new message
 	spare     []input
 	scratch   []byte
@@ -145,8 +150,6 @@ func (p *leader) load() error {
 	}
 	p.out = out
 	p.source = newSource(part.NewChecked(p.id, p.store, p.cfg.Reasons))
-	var running []*reader
-	oldest := p.source.end
 	for name, cursor := range stored {
 		for _, inbox := range cursor.Waiters() {
 			p.out.sendStatus(inbox, demand.Header(demand.LeadershipChange), false)
@@ -154,12 +157,7 @@ func (p *leader) load() error {
 		c := p.install(name, cursor)
 		c.stored = true
 		c.truncate()
-		if !cursor.Settings().Paused {
-			running = append(running, &c.reader)
-			oldest = min(oldest, cursor.Last())
-		}
 	}
-	p.source.scanSince(oldest, running)
 	p.listen()
 	return nil
 }
@@ -247,20 +245,30 @@ func (p *leader) serve() {
 	p.stop(part.ErrClosed)
 }
 
-// turn applies the queued inputs, and gives each runnable consumer a bounded amount of work.
+// turn applies the queued inputs, and serves the next consumers of the cycle.
+//
+// A cycle serves each runnable consumer once, in the order of their positions, and none advances by more than the source's window.
+// It is thus one pass over the log. If each of many filtered consumers read its whole backlog instead, the store would decompress a
+// chunk for almost every message.
 func (p *leader) turn() {
 	now := time.Now()
 	p.receive(now)
 	p.source.refresh() // after the requests, so that they see the messages that were stored before them
 	p.gate.refresh(p.cfg.Groups, p.id)
-	runnable := p.runnable
-	p.runnable = nil
-	for _, c := range runnable {
+	if len(p.cycle) == 0 {
+		p.cycle = p.runnable
+		p.runnable = nil
+		slices.SortStableFunc(p.cycle, func(a, b *consumer) int { return cmp.Compare(a.cursor.Last(), b.cursor.Last()) })
+	}
+	for limit := p.source.work + turnWork; len(p.cycle) > 0 && p.source.work < limit; {
+		c := p.cycle[0]
+		p.cycle[0] = nil
+		p.cycle = p.cycle[1:]
 		c.scheduled = false
 		c.serve(now)
 	}
 	p.out.notify()
-	if len(p.runnable) > 0 {
+	if len(p.cycle)+len(p.runnable) > 0 {
 		p.intake.wake.Notify()
 	}
 }

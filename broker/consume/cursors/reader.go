@@ -1,7 +1,6 @@
 package cursors
 
 import (
-	"slices"
 	"sync"
 
 	"geomq/broker/log/part"
@@ -9,8 +8,12 @@ import (
 	"geomq/geo/group"
 )
 
-// maxMatches limits the ranges of matching offsets that a reader remembers.
-const maxMatches = 64
+const (
+	// maxMatches limits the ranges of new matching offsets that a reader remembers.
+	maxMatches = 64
+	// searchLimit is the number of messages that a reader finds in a backlog at a time.
+	searchLimit = 256
+)
 
 // positionBudget limits the messages that are loaded to examine a cursor's holes, during which the part serves no members.
 const positionBudget = 10_000
@@ -23,10 +26,11 @@ type reader struct {
 	wake   func() // called when there may be a new message
 	latest latestOffsets
 
-	// While the reader is registered, every message for it up to the source's end is in unknown or in matches, which follow that.
-	unknown geo.Range
-	matches geo.Ranges
-	passed  geo.Offset // the cursor's last offset; matches may lack the messages through it
+	// While the reader is registered, every message for it up to the source's end is in one of these, which follow each other.
+	found   geo.Ranges // by a search; includes the holes that the cursor must examine
+	unknown geo.Range  // yet to be searched
+	matches geo.Ranges // among the new messages
+	passed  geo.Offset // the cursor's last offset; they may lack the messages through it
 	// unseen is the last offset that the reader has ruled out without reading its subject. A match may have been removed there.
 	unseen geo.Offset
 
@@ -99,20 +103,12 @@ func (r *reader) add(offset geo.Offset) {
 	r.wake()
 }
 
-// distrust makes the reader load all offsets up to through.
-func (r *reader) distrust(through geo.Offset) {
-	r.unknown = geo.Range{First: 1, Last: through}
-	r.matches = nil
-	r.counted = false
-	r.wake()
-}
-
 // next returns the first offset after last that may have a message for the cursor, or false if there is none.
 func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
 	from := max(last, r.latest.through)
 	r.passed = from
 	if !r.source.readers[r] {
-		r.register(from)
+		r.register()
 	}
 	if last < from {
 		r.unseen = max(r.unseen, from)
@@ -120,45 +116,51 @@ func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
 			return offset, true
 		}
 	}
+	if r.found = after(r.found, from); len(r.found) > 0 {
+		return max(from+1, r.found[0].First), true
+	}
+	r.found = nil
 	if offset := max(from+1, r.unknown.First); offset <= r.unknown.Last {
 		return offset, true
 	}
-	for len(r.matches) > 0 && r.matches[0].Last <= from {
-		r.matches = r.matches[1:]
+	if r.matches = after(r.matches, from); len(r.matches) > 0 {
+		return max(from+1, r.matches[0].First), true
 	}
-	if len(r.matches) == 0 {
-		return 0, false
-	}
-	return max(from+1, r.matches[0].First), true
+	return 0, false
 }
 
-func (r *reader) register(last geo.Offset) {
-	end := r.source.end
-	r.unknown = r.source.span(r.topics, last)
-	if r.unknown.First > max(last+1, r.source.first) || r.unknown.Last < end {
-		r.unseen = end
+// after drops the ranges that end at or before an offset.
+func after(ranges geo.Ranges, offset geo.Offset) geo.Ranges {
+	for len(ranges) > 0 && ranges[0].Last <= offset {
+		ranges = ranges[1:]
 	}
-	if r.unknown.Len() == 0 {
-		r.unknown = geo.Range{First: end + 1}
-	}
+	return ranges
+}
+
+func (r *reader) register() {
+	r.found = nil
+	r.unknown = geo.Range{First: 1, Last: r.source.end}
 	r.matches = nil
 	r.counted = false
 	r.source.register(r)
 }
 
-// passOthers returns the end of the run of other subjects that begins at an offset. It reads at most budget of them.
-func (r *reader) passOthers(offset geo.Offset, budget *int) (through geo.Offset) {
-	through = offset
-	rest := geo.Range{First: offset + 1, Last: min(offset+geo.Offset(*budget), r.unknown.Last)}
-	_ = r.source.log.Store.Subjects(rest, func(next geo.Offset, subject string) bool { // the next load examines a hole
-		if next != through+1 || r.topics.Matches(subject) {
-			return false
-		}
-		through = next
-		return true
-	})
-	*budget -= int(through - offset)
-	return through
+// mustSearch reports whether a result of next is merely the first offset that has not been searched.
+func (r *reader) mustSearch(offset geo.Offset) bool {
+	return r.unknown.Contains(offset) && offset > r.latest.through && r.topics[0] != ">"
+}
+
+// search finds some of the messages from an unknown offset on. It passes at least that offset.
+func (r *reader) search(from geo.Offset) {
+	result := r.source.search(r.topics, geo.Range{First: from, Last: r.unknown.Last})
+	r.found = result.Offsets
+	r.unknown.First = result.Through + 1
+	switch holes := result.Holes; {
+	case len(holes) > searchLimit && r.source.mayPass(&result): // each cursor would otherwise examine every deletion
+		r.unseen = max(r.unseen, holes[len(holes)-1].Last)
+	case len(holes) > 0:
+		r.found = geo.Union(r.found, holes)
+	}
 }
 
 // passRemoved notifies the reader that its cursor has passed offsets without entries. If retention has removed them since the last count,
@@ -169,20 +171,11 @@ func (r *reader) passRemoved(through geo.Offset) {
 	}
 }
 
-// matchesIn returns the offsets of the reader's messages in a range, or false if it does not know all of them.
-func (r *reader) matchesIn(offsets geo.Range) (geo.Ranges, bool) {
-	if offsets.First <= max(r.passed, r.unknown.Last) || r.source.absent > 0 {
-		return nil, false
-	}
-	offsets.First = max(offsets.First, r.source.first)
-	return slices.Clone(r.matches.Intersect(offsets)), true
-}
-
 // pending returns the number of messages for the cursor after last.
 func (r *reader) pending(last geo.Offset) uint64 {
 	s := r.source
 	next, found := r.next(last)
-	trimmed := s.first != r.first && max(s.first, r.first) > next
+	trimmed := r.backlog > 0 && s.first != r.first && max(s.first, r.first) > next
 	switch {
 	case !found:
 		r.backlog = 0

@@ -432,14 +432,13 @@ func TestRestoringManyHolesLoadsFewMessages(t *testing.T) {
 	const trimmed, deleted, acked, last = 100, 40_000, 50_000, 50_007
 	synctest.Test(t, func(t *testing.T) {
 		r := newRunner(t)
-		run := func(format string, args ...any) []string { return r.handle(script.Parse(fmt.Sprintf(format, args...))) }
-		run("start")
-		run("append orders.created times=%d", last)
-		run("trim 1..%d", trimmed)
-		run("delete %d", deleted)
-		run("create g")
-		run("position g done=%d end=%d", acked, last)
-		got := run("info g")
+		r.run("start")
+		r.run("append orders.created times=%d", last)
+		r.run("trim 1..%d", trimmed)
+		r.run("delete %d", deleted)
+		r.run("create g")
+		r.run("position g done=%d end=%d", acked, last)
+		got := r.run("info g")
 		want := fmt.Sprintf("info: delivered=%d floor=%d open=%d pending=%d waiting=0", acked, trimmed, acked-trimmed-2, last-acked)
 		if !slices.Equal(got, []string{want}) {
 			t.Errorf("got %q, want %q", got, want)

@@ -14,6 +14,12 @@ import (
 // worthwhile.
 const scanPerReader = 512
 
+// windowBytes is how much of the log a consumer may pass before the others have their turn. It must fit into the store's cache.
+const windowBytes = 4 << 20
+
+// searchWork is about the number of loads that take as long as a search or a count.
+const searchWork = 64
+
 // source reads the leader's copy of a part for all its cursors.
 type source struct {
 	log *part.Checked
@@ -23,6 +29,8 @@ type source struct {
 	first, end         geo.Offset
 	absent             uint64
 	removals, revision uint64
+	// window is the number of entries that have about windowBytes.
+	window geo.Offset
 	// firstHole is the first absent offset, or 0 if that is unknown.
 	firstHole geo.Offset
 	// countedDamage has the damaged offsets that counts have included. Their loss may be recorded at any time.
@@ -30,18 +38,19 @@ type source struct {
 
 	readers map[*reader]bool // those that are notified of new messages
 	filters *gsl.GenericSublist[*reader]
-	// byFilter has a registered reader for each filter, unless another reader with that filter has left since.
-	byFilter map[string]*reader
 
 	// unseen is the last offset that was removed before its subject was read.
 	unseen geo.Offset
+
+	// work counts the loads, and searchWork for each search.
+	work uint64
 
 	loaded *entry.Entry
 	keep   func(*entry.Entry) bool // sets loaded
 }
 
 func newSource(log *part.Checked) *source {
-	s := &source{log: log, readers: map[*reader]bool{}, filters: gsl.NewSublist[*reader](), byFilter: map[string]*reader{}}
+	s := &source{log: log, readers: map[*reader]bool{}, filters: gsl.NewSublist[*reader]()}
 	s.keep = func(e *entry.Entry) bool {
 		s.loaded = e
 		return false
@@ -70,6 +79,7 @@ func (s *source) refresh() {
 	}
 	s.first = extent.First
 	s.absent = extent.Absent
+	s.window = geo.Offset(windowBytes * extent.Entries / max(extent.Bytes, 1))
 	scanned := s.end
 	s.end = extent.Last
 	switch {
@@ -99,26 +109,15 @@ func (s *source) scan(next geo.Offset) {
 	switch {
 	case err != nil: // each reader finds out for itself whether it may pass the unreadable entry
 		for r := range s.readers {
-			r.distrust(s.end)
+			r.restart()
 		}
 	case next <= s.end:
 		s.unseen = s.end
 	}
 }
 
-// scanSince registers the first readers, and reads the recent subjects after an offset once for all of them.
-func (s *source) scanSince(after geo.Offset, readers []*reader) {
-	s.end -= min(s.end-after, geo.Offset(scanPerReader*len(readers)/2))
-	for _, r := range readers {
-		s.register(r)
-		r.distrust(s.end)
-	}
-	s.refresh()
-}
-
 func (s *source) register(r *reader) {
 	s.readers[r] = true
-	s.byFilter[r.topics.String()] = r
 	for _, topic := range r.topics {
 		_ = s.filters.Insert(string(topic), r) // the consumer's settings have been validated
 	}
@@ -129,7 +128,6 @@ func (s *source) unregister(r *reader) {
 		return
 	}
 	delete(s.readers, r)
-	delete(s.byFilter, r.topics.String())
 	for _, topic := range r.topics {
 		_ = s.filters.Remove(string(topic), r) // register has inserted it
 	}
@@ -138,6 +136,7 @@ func (s *source) unregister(r *reader) {
 // load returns the entry at an offset, which is valid until the next call. If there is none, it returns the offset through
 // which entries were removed for a recorded reason. If that is 0 too, the entry is missing or corrupt.
 func (s *source) load(offset geo.Offset, form part.Form) (e *entry.Entry, removedThrough geo.Offset) {
+	s.work++
 	s.loaded = nil
 	err := s.log.Store.Read(geo.Range{First: offset, Last: offset}, form, s.keep)
 	if s.loaded != nil {
@@ -167,27 +166,26 @@ func (s *source) stored() geo.Ranges {
 	return holes.Without(extent.Range)
 }
 
-// span returns the offsets that a reader of topics must load after an offset, up to the end.
-func (s *source) span(topics geo.Topics, after geo.Offset) geo.Range {
-	all := geo.Range{First: 1, Last: s.end}
-	if after+scanPerReader >= s.end || s.hasDamageAfter(after) { // the index does not know the subjects of lost entries
-		return all
+// search searches at least the first offset of r. If that fails, it reports the offset as a hole, which the cursor then examines.
+func (s *source) search(topics geo.Topics, r geo.Range) part.Matches {
+	s.work += searchWork
+	result, err := s.log.Matching(topics, r, searchLimit)
+	if err != nil || result.Through < r.First {
+		return part.Matches{Through: r.First, Holes: geo.Ranges{{First: r.First, Last: r.First}}}
 	}
-	span := s.log.Span(topics)
-	if s.hasDamageAfter(after) { // a repair may have begun meanwhile
-		return all
-	}
-	return span.Intersect(all)
+	return result
 }
 
-func (s *source) hasDamageAfter(after geo.Offset) bool {
-	damaged, err := s.log.Damaged(after)
-	return err != nil || len(damaged) > 0
+// mayPass reports whether all holes of a search have a recorded reason, and no count has included them.
+func (s *source) mayPass(result *part.Matches) bool {
+	trimmed := result.Holes[0].First < s.log.Extent().First
+	return !trimmed && !result.Corrupt && len(s.countedDamage) == 0 && s.log.Explains(result.Holes)
 }
 
 // count returns the number of messages for topics after an offset, and the last offset that it has considered. It includes the
 // offsets that are damaged, because a client that reads until none is left would otherwise miss them.
 func (s *source) count(topics geo.Topics, after geo.Offset) (uint64, geo.Offset) {
+	s.work += searchWork
 	n, through, err := s.log.Count(topics, after)
 	damaged, unknown := s.log.Damaged(after)
 	if err != nil || unknown != nil { // any offset may match

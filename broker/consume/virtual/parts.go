@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"math"
 	"sync"
 	"time"
 
@@ -77,9 +76,6 @@ func extentOf(state *server.StreamState) geo.Range {
 
 // count returns the number of matching messages after an offset. It returns false if this broker has no copy of the part.
 func (r *partReader) count(part geo.CommitLog, topics geo.Topics, after geo.Offset) (total uint64, ok bool) {
-	if found, known := r.consumers.Cursors().Client(part).Matching(topics, geo.Range{First: after + 1, Last: math.MaxInt64}); known {
-		return found.Len(), true
-	}
 	local, err := r.leaders.Local(part)
 	if err != nil {
 		return 0, false

@@ -88,6 +88,11 @@ func (c *Checked) Pass(hole *HoleError) (through geo.Offset, err error) {
 	return hole.Offsets.Last, nil
 }
 
+// Explains reports whether all holes have a recorded reason. None of them may be corrupt.
+func (c *Checked) Explains(holes geo.Ranges) bool {
+	return c.id.Compacted() || len(c.unexplained(holes)) == 0
+}
+
 // Damaged returns the offsets after one that are known to be missing without a recorded reason.
 func (c *Checked) Damaged(after geo.Offset) (geo.Ranges, error) {
 	if c.id.Compacted() || c.Extent().Absent == 0 {

@@ -16,5 +16,5 @@
 // # Searches
 //
 // The methods that search and count use an index, which does not know the subject of a damaged entry. Their results are complete
-// only for offsets that [Checked.Damaged] does not return.
+// only for offsets that [Checked.Damaged] does not return. Matching also returns the holes that it has passed.
 package part

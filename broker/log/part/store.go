@@ -40,6 +40,9 @@ type Store interface {
 	Span(topics geo.Topics) geo.Range
 	// NextSpan is like Span, but returns only the first run of offsets in r that may have such entries. It is empty if none does.
 	NextSpan(topics geo.Topics, r geo.Range) geo.Range
+	// Matching finds the first matching entries in r, at most limit. Its work is bounded, so it may search only the beginning of r.
+	// Many searches of the same offsets cost little more than a few, whatever their topics.
+	Matching(topics geo.Topics, r geo.Range, limit int) (Matches, error)
 	// OffsetAt returns the first offset that was stored at t or later, or the offset after the extent.
 	OffsetAt(t time.Time) geo.Offset
 	// Last returns the offset of the newest matching entry, or 0.
@@ -50,6 +53,19 @@ type Store interface {
 	Count(topics geo.Topics, after geo.Offset) (n uint64, through geo.Offset, err error)
 	// CountBySubject returns the number of entries of each subject that matches a topic.
 	CountBySubject(topic geo.Topic) map[string]uint64
+}
+
+// Matches is the result of Store.Matching.
+type Matches struct {
+	// Through is the last offset that was searched. If the limit was reached, it is that of the last match. Offsets after the
+	// extent are not searched.
+	Through geo.Offset
+	// Offsets are those of the matching entries.
+	Offsets geo.Ranges
+	// Holes are the searched offsets without a readable entry, including those that retention has removed. Corrupt is set if one
+	// of them may have an entry that fails its checks.
+	Holes   geo.Ranges
+	Corrupt bool
 }
 
 // Extent describes the entries of a copy.

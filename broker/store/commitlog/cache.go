@@ -21,7 +21,8 @@ type cacheKey struct {
 	segment *segment
 	// position is that of a chunk, or indexPosition or summaryPosition.
 	position int64
-	detail   chunk.Detail
+	// detail is that of a chunk. For the chunk.Index of a run that begins there, it is the negated number of its chunks.
+	detail chunk.Detail
 	// unexpanded is set instead for a chunk of the tail.
 	unexpanded *chunk.Chunk
 }

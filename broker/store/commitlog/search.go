@@ -59,8 +59,14 @@ func (r *reader) Count(topics geo.Topics, after geo.Offset) (n uint64, through g
 		matching, known := countWithoutReading(v, s.filter)
 		if known {
 			n += matching
+			return true
 		}
-		return known
+		run := s.indexedRun(v, through)
+		if run != nil {
+			n += run.index.Count(s.filter, run.Range, run.hidden)
+			v.Last = run.Last // the walk continues after the run
+		}
+		return run != nil
 	}
 	err = s.each(geo.Range{First: min(after, through) + 1, Last: through}, func(geo.Offset, string) { n++ }, never)
 	return n, through, err

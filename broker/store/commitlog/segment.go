@@ -56,6 +56,8 @@ type segment struct {
 	retired    bool  // it is no longer one of the log's segments, and its files may be gone
 	unreadable bool  // the disk has reported an error, which may be temporary
 	closeError error // of a reader's descriptor
+	// scans counts how often searches have scanned the chunks of each run; see matching.go.
+	scans []uint8
 
 	// indexMu keeps several readers from scanning the segment at once. It is taken before Log.mu.
 	indexMu sync.Mutex

@@ -32,7 +32,7 @@ func (m *Model) CheckReads(store part.Store, random *rand.Rand) error {
 // CheckSearches is the part of Check that searches.
 func (m *Model) CheckSearches(store part.Store, random *rand.Rand) error {
 	c := checker{m, store, random}
-	return firstError(c.count, c.countBySubject, c.last, c.lastOfEach, c.span, c.offsetAt)
+	return firstError(c.count, c.countBySubject, c.last, c.lastOfEach, c.span, c.matches, c.offsetAt)
 }
 
 func firstError(checks ...func() error) error {
@@ -335,6 +335,30 @@ func (c checker) span() error {
 	}
 	if missed := geo.Minus(want.Intersect(r), runs); len(missed) > 0 {
 		return fmt.Errorf("NextSpan(%q) skips %v", topics, missed)
+	}
+	return nil
+}
+
+func (c checker) matches() error {
+	topics := c.topics()
+	for _, r := range []geo.Range{everything, c.RandomRange(c.random)} {
+		limit := 1 << c.random.IntN(12)
+		got, err := c.store.Matching(topics, r, limit)
+		searched := geo.Range{First: r.First, Last: got.Through}
+		offsets := offsetsOf(c.matching(topics, searched))
+		holes := geo.RangesOf(offsetsOf(c.Entries)).Without(searched)
+		existing := r.Intersect(geo.Range{First: 1, Last: c.Last})
+		switch {
+		case err != nil || !slices.Equal(got.Offsets, geo.RangesOf(offsets)) || !slices.Equal(got.Holes, holes):
+			return fmt.Errorf("Matching(%q, %v, %d) = %+v, %v, want %v and the holes %v", topics, r, limit, got, err, offsets, holes)
+		case len(c.Damaged.Intersect(searched)) > 0 && !got.Corrupt:
+			return fmt.Errorf("Matching(%q, %v, %d) = %+v, but %v is damaged", topics, r, limit, got, c.Damaged)
+		case len(offsets) > limit,
+			len(offsets) == limit && got.Through != offsets[limit-1],
+			searched.Len() > existing.Len(),
+			searched.Len() == 0 && existing.Len() > 0:
+			return fmt.Errorf("Matching(%q, %v, %d) = %+v ends at the wrong offset", topics, r, limit, got)
+		}
 	}
 	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"geomq/broker/consume/consumers"
+	"geomq/broker/log/part"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
@@ -38,7 +39,10 @@ type expiryMonitor struct {
 	incarnation uint64
 	turn        group.Turn
 
-	matching geo.Ranges // pending offsets that match a filtered group's topic
+	// These have offsets that match a filtered group's topic. A round examines only the few that are pending and have been reached
+	// by the consumer or by retention, or were known before this monitor began.
+	reached  geo.Ranges
+	upcoming offsetQueue
 	scanned  geo.Offset // the end of the search for them
 
 	overdue, delivered geo.Offset // the consumer's position at the two latest marks
@@ -56,7 +60,7 @@ type expiryMonitor struct {
 func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Definition, state *consumer, before Share, here group.Here) (group.Expiry, error) {
 	e := before.Expiry
 	if m.incarnation != before.Life || m.turn != before.Turn {
-		*m = expiryMonitor{incarnation: before.Life, turn: before.Turn, matching: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
+		*m = expiryMonitor{incarnation: before.Life, turn: before.Turn, reached: geo.Ranges{}.Add(e.Next), delivered: e.Delivered}
 		m.suspects = e.Suspects()
 	}
 	if w.ID.Compacted() { // gaps are normal in such a log
@@ -86,10 +90,10 @@ func (m *expiryMonitor) check(ctx context.Context, w *logWorker, g *group.Defini
 		if exists && c.Pending == 0 {
 			ahead.Last = 0
 		}
-		if e.Next, err = m.track(w, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
+		if e.Next, err = m.track(w.held, g.Filter(), ahead, state.acked.Undone(), s.Pending); err != nil {
 			return before.Expiry, err
 		}
-		s.Pending = m.matching
+		s.Pending = m.reached
 	}
 	lostPending := e.Version > 0 && len(s.Pending) > 0 && s.Pending[0].First <= s.Removed
 	// This precedes reading the deletions, so that a loss is confirmed only against all of them.
@@ -151,20 +155,67 @@ func offsetsSince(ctx context.Context, w *logWorker, hasConsumer bool, acked *co
 	return geo.Range{First: extent.First, Last: extent.Last}, err
 }
 
+// searcher finds the messages of a filtered group.
+type searcher interface {
+	Matching(topics geo.Topics, r geo.Range, limit int) (part.Matches, error)
+}
+
 // track updates the matching offsets among pending, and returns their first range within ahead.
-func (m *expiryMonitor) track(w *logWorker, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
-	var found geo.Ranges
+//
+// The other groups of the log wait meanwhile, so a long backlog is searched in several rounds. That is still much faster than
+// retention can remove new messages.
+func (m *expiryMonitor) track(log searcher, topics geo.Topics, ahead geo.Range, inFlight []geo.Offset, pending geo.Ranges) (next geo.Range, err error) {
+	m.reached = geo.Common(pending, geo.Union(m.reached, m.upcoming.takeBefore(ahead.First), geo.RangesOf(inFlight)))
 	search := geo.Range{First: max(ahead.First, m.scanned+1), Last: ahead.Last}
-	if capacity := lookahead - int(m.matching.Intersect(ahead).Len()); capacity > 0 && search.Len() > 0 {
-		if found, m.scanned, err = w.held.Matching(topics, search, capacity); err != nil {
+	if capacity := lookahead - int(m.upcoming.len); capacity > 0 && search.Len() > 0 {
+		found, err := log.Matching(topics, search, capacity)
+		if err != nil {
 			return next, err
 		}
+		m.upcoming.push(found.Offsets)
+		m.scanned = found.Through
 	}
-	m.matching = geo.Common(pending, geo.Union(m.matching, found, geo.RangesOf(inFlight)))
-	if undelivered := m.matching.Intersect(ahead); len(undelivered) > 0 {
+	if undelivered := geo.Union(m.reached, m.upcoming.firstAmong(pending)).Intersect(ahead); len(undelivered) > 0 {
 		next = undelivered[0]
 	}
 	return next, nil
+}
+
+// offsetQueue is a set of offsets to which higher ones are added, and from which the lowest are taken. The zero value is empty.
+type offsetQueue struct {
+	ranges geo.Ranges // modified in place
+	len    uint64
+}
+
+func (q *offsetQueue) push(offsets geo.Ranges) {
+	q.len += offsets.Len()
+	if n := len(q.ranges); n > 0 && len(offsets) > 0 && q.ranges[n-1].Last+1 == offsets[0].First {
+		q.ranges[n-1].Last = offsets[0].Last
+		offsets = offsets[1:]
+	}
+	q.ranges = append(q.ranges, offsets...)
+}
+
+func (q *offsetQueue) takeBefore(end geo.Offset) geo.Ranges {
+	taken := q.ranges.Intersect(geo.Range{First: 1, Last: end - 1})
+	q.len -= taken.Len()
+	q.ranges = q.ranges[q.ranges.Search(end):]
+	if len(q.ranges) == 0 {
+		q.ranges = nil
+		return taken
+	}
+	q.ranges[0].First = max(q.ranges[0].First, end)
+	return taken
+}
+
+// firstAmong returns the first range that the queue shares with a set, or none.
+func (q *offsetQueue) firstAmong(set geo.Ranges) geo.Ranges {
+	for _, r := range q.ranges {
+		if shared := set.Intersect(r); len(shared) > 0 {
+			return shared[:1]
+		}
+	}
+	return nil
 }
 
 // explainedOffsets returns the offsets that have a recorded reason for having no message.

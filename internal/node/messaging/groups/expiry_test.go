@@ -3,9 +3,12 @@ package groups
 import (
 	"context"
 	"encoding/json"
+	"runtime"
+	"slices"
 	"testing"
 	"time"
 
+	"geomq/broker/log/part"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/group"
@@ -108,5 +111,56 @@ func TestDeletionThatIsRecordedLateIsNoLoss(t *testing.T) {
 	must.NoError(t, w.held.RecordDeletions(t.Context(), []geo.Deletion{deletion}, "purged", func(uint64) {}))
 	if lost := await("the verdict", func(s Share) bool { return s.Expiry.Suspected == 0 }).Expiry.Lost; lost != 2 {
 		t.Errorf("%d messages count as lost, want the 2 that no deletion explains", lost)
+	}
+}
+
+// evenOffsets is a log in which every second message matches. A search ends after 3,000 offsets.
+type evenOffsets struct{ searches int }
+
+func (l *evenOffsets) Matching(_ geo.Topics, r geo.Range, limit int) (found part.Matches, _ error) {
+	l.searches++
+	found.Through = min(r.Last, r.First+2999)
+	for offset := r.First + r.First%2; offset <= found.Through; offset += 2 {
+		found.Offsets = append(found.Offsets, geo.Range{First: offset, Last: offset})
+		if len(found.Offsets) == limit {
+			found.Through = offset
+		}
+	}
+	return found, nil
+}
+
+func TestRoundOfALaggingGroupDoesNotExamineItsBacklog(t *testing.T) {
+	const end, rounds = 1_000_000, 100
+	var m expiryMonitor
+	log := new(evenOffsets)
+	round := func(delivered, done geo.Offset) geo.Range {
+		pending := geo.Ranges{{First: done + 1, Last: end}}
+		return must.Get(m.track(log, nil, geo.Range{First: delivered + 1, Last: end}, nil, pending))(t)
+	}
+	if next := round(0, 0); next != (geo.Range{First: 2, Last: 2}) || log.searches != 1 {
+		t.Fatalf("the next message is %v, after %d searches", next, log.searches)
+	}
+	for range rounds {
+		round(0, 0)
+	}
+
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	searches := log.searches
+	for range rounds {
+		round(0, 0)
+	}
+	runtime.ReadMemStats(&after)
+	if bytes := (after.TotalAlloc - before.TotalAlloc) / rounds; bytes > lookahead || log.searches > searches {
+		t.Errorf("a round allocates %d bytes, and %d rounds have searched the log", bytes, log.searches-searches)
+	}
+
+	next := round(9, 4)
+	if want := geo.RangesOf([]geo.Offset{6, 8}); next.First != 10 || !slices.Equal(m.reached, want) {
+		t.Errorf("the next message is %v, and those before it are %v, want 10 and %v", next, m.reached, want)
+	}
+	round(end, 0) // retention has removed all messages
+	if got, want := m.reached.Len(), uint64(lookahead+2); got != want {
+		t.Errorf("%d removed messages are known, want %d", got, want)
 	}
 }

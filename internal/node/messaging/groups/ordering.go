@@ -105,7 +105,7 @@ func (s strict) limit(ctx context.Context, lines group.Lines, v *group.View) err
 	if !v.Here.Exists || v.Waits || v.Worker != v.Self || v.Progress.Turn.Region != v.Self {
 		return nil
 	}
-	through, err := s.reachable(lines.Limit(s.ID.Origin), v.Progress.Done.Floor())
+	through, err := s.reachable(ctx, lines.Limit(s.ID.Origin), v.Progress.Done.Floor())
 	if err != nil {
 		return err
 	}
@@ -121,12 +121,12 @@ func (s strict) limit(ctx context.Context, lines group.Lines, v *group.View) err
 //
 // The message at the limit may have been deleted. The group's position then reaches the limit only with a later
 // message, and the other logs wait for that. With the limit, the group would be stuck.
-func (s strict) reachable(limit, done geo.Offset) (geo.Offset, error) {
+func (s strict) reachable(ctx context.Context, limit, done geo.Offset) (geo.Offset, error) {
 	if limit == 0 || limit > s.end {
 		return limit, nil
 	}
-	left, _, err := s.held.Matching(s.group.Filter(), geo.Range{First: done + 1, Last: limit}, 1)
-	if err != nil || len(left) == 0 {
+	next, err := s.held.FirstMatching(ctx, s.group.Filter(), geo.Range{First: done + 1, Last: limit})
+	if err != nil || next == 0 {
 		return 0, err
 	}
 	return limit, nil

@@ -142,11 +142,11 @@ func (l *groupLog) age(ctx context.Context, g *group.Definition, part group.Part
 		if err != nil {
 			return 0
 		}
-		found, _, err := held.Matching(g.Filter(), geo.Range{First: floor + 1, Last: math.MaxInt64}, 1)
-		if err != nil || len(found) == 0 {
+		first, err := held.FirstMatching(ctx, g.Filter(), geo.Range{First: floor + 1, Last: math.MaxInt64})
+		if err != nil || first == 0 {
 			return 0
 		}
-		if oldest.time, err = held.OriginTime(ctx, found[0].First); err != nil {
+		if oldest.time, err = held.OriginTime(ctx, first); err != nil {
 			return 0
 		}
 		l.status.setOldest(key, oldestMessage{floor, oldest.time})
