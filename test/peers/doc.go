@@ -27,6 +27,8 @@
 //     log has four queues. It measures the three brokers for 15 s while they are idle, and for 15 s at one message per
 //     second and group. It then kills a broker without clients, and then the region, and waits until each group has four new
 //     messages. Idle clusters would slow each other down, so each turn starts its own, and there is no warm-up.
+//   - backlog creates as many durable consumers on one broker, and publishes 200,000 messages to their topics in rotation. It then
+//     starts their members, 16 at a time, and measures until all have their messages. Each turn starts its own servers.
 //   - logs starts such a cluster with 25 logs (-logs) of four queues (-queues), and waits until geomq status succeeds.
 //     Plain NATS creates a stream for each part, one after the other. Each log gets a group with a member. It measures the
 //     idle brokers, kills one, and then restarts all three. With -history, each part first stores that many events.

@@ -34,6 +34,7 @@ var comparisons = []comparison{
 	{"nats", "A durable consumer on `ORDERS`", compareDurableConsumers(1)},
 	{"nats-replicated", "A durable consumer on `ORDERS`, three copies", compareDurableConsumers(3)},
 	{"groups", "Many consumer groups on three brokers", compareGroups},
+	{"backlog", "Many filtered groups on a backlog", compareBacklogs},
 	{"logs", "Many logs on three brokers", compareLogs},
 	{"steady", "A link at a steady 1,000 events/s", compareSteadyLinks},
 	{"volume", "RocketMQ sends as the log grows", compareVolume},
@@ -103,7 +104,7 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.StringVar(&o.input, "input", "", "an NDJSON `file` of events, optionally gzipped (default: generated events)")
 	flags.IntVar(&o.events, "events", 200_000, "the size of a backlog; the other measurements scale with it")
 	flags.IntVar(&o.volume, "volume", 5_000_000, "the messages that the comparison volume stores between its measurements")
-	flags.IntVar(&o.groups, "groups", 100, "the number of consumer groups in the comparison groups")
+	flags.IntVar(&o.groups, "groups", 100, "the number of consumer groups in the comparisons groups and backlog")
 	flags.IntVar(&o.logs, "logs", 25, "the number of logs in the comparisons logs and engine-idle")
 	flags.IntVar(&o.queues, "queues", 4, "the number of queues of each of those logs")
 	flags.IntVar(&o.history, "history", 0, "the number of events that each of their parts stores before it is idle")

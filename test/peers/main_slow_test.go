@@ -32,6 +32,7 @@ func TestSlowEveryComparisonPrintsItsResults(t *testing.T) {
 		"nats":                {results: 10, ratios: 10},
 		"nats-replicated":     {results: 10, ratios: 10},
 		"groups":              {results: 7, ratios: 6},
+		"backlog":             {results: 2, ratios: 2},
 		"logs":                {results: 6, ratios: 5},
 		"steady":              {results: 10},
 		"volume":              {results: 7, ratios: 7},
