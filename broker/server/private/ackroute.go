@@ -5,6 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -69,7 +72,27 @@ func ShortcutAcks(app *server.Account, subject string) error {
 		return err
 	}
 	*isImport = true
-	return app.AddMapping(ackPrefix+"*.*."+ackNumbers, subject)
+	if err := app.AddMapping(ackPrefix+"*.*."+ackNumbers, subject); err != nil {
+		return err
+	}
+	return tryLastMappingFirst(app)
+}
+
+// tryLastMappingFirst moves an account's newest mapping to the front. The server uses the first one that matches.
+func tryLastMappingFirst(app *server.Account) error {
+	account := reflect.ValueOf(app).Elem()
+	var mu *sync.RWMutex
+	mappings := field(account, "mappings")
+	if err := fieldPtr(account, "mu", &mu); err != nil || mappings.Kind() != reflect.Slice {
+		return fmt.Errorf("%w: an account has no fields mu and mappings", ErrUnsupported)
+	}
+	mu.Lock()
+	defer mu.Unlock()
+	swap := reflect.Swapper(mappings.Interface())
+	for i := mappings.Len() - 1; i > 0; i-- {
+		swap(i, i-1)
+	}
+	return nil
 }
 
 func publishedMessageOf(clientType reflect.Type) (publishedMessage, error) {
@@ -93,6 +116,16 @@ func publishedMessageOf(clientType reflect.Type) (publishedMessage, error) {
 type ackSubscribers struct {
 	all  *server.Sublist
 	root *trieLevel // guarded by the lock of all
+	// generation is incremented atomically by each change of all.
+	generation *uint64
+	last       atomic.Pointer[ackMatch]
+}
+
+// ackMatch has the subscribers of all acknowledgements to one consumer, in one generation of the Sublist.
+type ackMatch struct {
+	generation uint64
+	pattern    []byte // the names, and ackNumbers
+	result     *server.SublistResult
 }
 
 // trieLevel has the layout of a level in a Sublist's tree of subjects, and trieNode that of the beginning of a node.
@@ -104,15 +137,16 @@ type (
 	trieNode struct{ next *trieLevel }
 )
 
-func ackSubscribersOf(all *server.Sublist) (ackSubscribers, error) {
+func ackSubscribersOf(all *server.Sublist) (*ackSubscribers, error) {
 	if all == nil {
-		return ackSubscribers{}, ErrUnsupported
+		return nil, ErrUnsupported
 	}
 	root := field(reflect.ValueOf(all).Elem(), "root")
 	if root.Kind() != reflect.Pointer || !isTrieLevel(root.Type().Elem()) {
-		return ackSubscribers{}, fmt.Errorf("%w: a sublist's field root is not the expected tree", ErrUnsupported)
+		return nil, fmt.Errorf("%w: a sublist's field root is not the expected tree", ErrUnsupported)
 	}
-	return ackSubscribers{all: all, root: (*trieLevel)(root.UnsafePointer())}, nil
+	s := &ackSubscribers{all: all, root: (*trieLevel)(root.UnsafePointer())}
+	return s, fieldPtr(reflect.ValueOf(all).Elem(), "genid", &s.generation)
 }
 
 func isTrieLevel(level reflect.Type) bool {
@@ -131,33 +165,58 @@ func isTrieLevel(level reflect.Type) bool {
 //
 // Usually all acknowledgements to a consumer have the same subscribers, so one cached result serves them. A subscription such as
 // $JS.ACK.*.*.2.> is the exception, because it selects them by a number.
-func (s ackSubscribers) match(subject []byte) *server.SublistResult {
+func (s *ackSubscribers) match(subject []byte) *server.SublistResult {
+	numbers := subject
+	for range ackNames {
+		numbers = numbers[bytes.IndexByte(numbers, '.')+1:]
+	}
+	if !isNumeric(numbers) {
+		return s.all.MatchBytes(subject)
+	}
+	names := subject[:len(subject)-len(numbers)]
+	generation := atomic.LoadUint64(s.generation) // first, so that a concurrent change outdates the result
+	if last := s.last.Load(); last != nil && last.generation == generation && bytes.HasPrefix(last.pattern, names) {
+		return last.result
+	}
+
 	s.all.RLock()
-	selected := s.root.matchesNumber(subject, ackNames)
+	selected := s.root.selectsByNumber(names)
 	s.all.RUnlock()
 	if selected {
 		return s.all.MatchBytes(subject)
 	}
-	numbers := subject
-	for range ackNames {
-		_, numbers, _ = bytes.Cut(numbers, []byte("."))
-	}
-	pattern := make([]byte, 0, 256)
-	pattern = append(pattern, subject[:len(subject)-len(numbers)]...)
-	pattern = append(pattern, ackNumbers...)
-	return s.all.MatchBytes(pattern)
+	match := &ackMatch{generation: generation, pattern: slices.Concat(names, []byte(ackNumbers))}
+	match.result = s.all.MatchBytes(match.pattern)
+	s.last.Store(match)
+	return match.result
 }
 
-// matchesNumber reports whether a subscription below l may match subject with a literal token after the given number of names.
-func (l *trieLevel) matchesNumber(subject []byte, names int) bool {
-	if l == nil || len(subject) == 0 {
-		return false
-	}
-	token, rest, _ := bytes.Cut(subject, []byte("."))
-	if node := l.literal[string(token)]; node != nil {
-		if names <= 0 || node.next.matchesNumber(rest, names-1) {
-			return true
+// isNumeric reports whether text has only digits and dots.
+func isNumeric[T string | []byte](text T) bool {
+	for i := range len(text) {
+		if c := text[i]; c != '.' && (c < '0' || c > '9') {
+			return false
 		}
 	}
-	return l.wildcard != nil && l.wildcard.next.matchesNumber(rest, names-1)
+	return true
+}
+
+// selectsByNumber reports whether a subscription below l matches names, each of which ends with a dot, and then has a number.
+func (l *trieLevel) selectsByNumber(names []byte) bool {
+	if l == nil {
+		return false
+	}
+	name, rest, isName := bytes.Cut(names, []byte("."))
+	if isName {
+		if node := l.literal[string(name)]; node != nil && node.next.selectsByNumber(rest) {
+			return true
+		}
+	} else {
+		for token := range l.literal {
+			if isNumeric(token) {
+				return true
+			}
+		}
+	}
+	return l.wildcard != nil && l.wildcard.next.selectsByNumber(rest)
 }

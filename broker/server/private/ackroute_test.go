@@ -57,6 +57,26 @@ func TestShortcutAcksBehaveAsRoutedOnes(t *testing.T) {
 	}
 }
 
+func TestShortcutAcksFollowSubscriptions(t *testing.T) {
+	s, js := startServer(t, t.TempDir())
+	must.NoError(t, s.GlobalAccount().AddMapping("$JS.ACK.S.>", "elsewhere.>")) // the shortcut's mapping precedes it
+	must.NoError(t, ShortcutAcks(s.GlobalAccount(), "API.ACK"))
+	conn := js.Conn()
+	var subs []*nats.Subscription
+	for _, subject := range []string{"$JS.ACK.S.a.>", "$JS.ACK.S.b.>", "$JS.ACK.*.a.*.*.*.*.*", "$JS.ACK.*.*.word.>", "$JS.ACK.*.*.*.2.>"} {
+		subs = append(subs, must.Get(conn.SubscribeSync(subject))(t))
+		for _, ack := range []string{"a.1.1.1.1.0", "b.1.1.1.1.0", "a.1.1.1.1.0", "a.word.1.1.1.0", "a.1.2.1.1.0"} {
+			must.NoError(t, conn.Publish("$JS.ACK.S."+ack, nil))
+		}
+	}
+	must.NoError(t, conn.Flush())
+	for i, want := range []int{5 * 4, 4 * 1, 3 * 4, 2 * 1, 1} {
+		if got, _, _ := subs[i].Pending(); got != want {
+			t.Errorf("%s has received %d acknowledgements, want %d", subs[i].Subject, got, want)
+		}
+	}
+}
+
 // pendingMessages creates the consumer c, and returns the ack subjects of n messages that it has delivered.
 func pendingMessages(t *testing.T, js jetstream.JetStream, n int) (c jetstream.Consumer, replies []string) {
 	t.Helper()
