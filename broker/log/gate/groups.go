@@ -2,6 +2,7 @@ package gate
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -41,7 +42,8 @@ func (g *Gate) redirectConsumerAPI(s *server.Server) error {
 	if err != nil {
 		return err
 	}
-	for _, endpoint := range jsapi.ConsumerEndpoints {
+	// One mapping serves the resets of all virtual streams, because each of Raft's messages is compared with every mapping.
+	for _, endpoint := range slices.Concat(jsapi.ConsumerEndpoints, []string{jsapi.VirtualReset + ".>"}) {
 		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
 			return fmt.Errorf("redirect the requests for consumers: %w", err)
 		}
@@ -81,14 +83,7 @@ func (g *Gate) intercept(s *server.Server, name string) (err error) {
 			err = fmt.Errorf("intercept the requests for stream %s: %w", name, err)
 		}
 	}()
-	system, err := s.LookupAccount(g.cfg.SystemAccount)
-	if err != nil {
-		return err
-	}
 	reset := jsapi.VirtualReset + "." + name + ".>"
-	if err := system.AddMapping(jsapi.Prefix+reset, g.ProtectedAPI()+reset); err != nil {
-		return err
-	}
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return err
