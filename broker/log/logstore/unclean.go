@@ -14,6 +14,9 @@ import (
 
 // uncleanOrigins returns this broker's single-copy origins that may have lost entries.
 func uncleanOrigins(e *engine.Engine) (ids []geo.CommitLog) {
+	if !e.HasUnclean() { // the health check asks several times per second
+		return nil
+	}
 	for _, info := range e.Copies() {
 		if info.Unclean && isLog(&info) && !info.Config.Replica && !e.Replicated(info.ID) {
 			ids = append(ids, info.ID)

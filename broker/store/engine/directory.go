@@ -148,8 +148,11 @@ func (d *directory) leastLeading(brokers []string, copies int) string {
 
 // shardOf returns a part's shard, or "" if there is none, or if its only copy was on a broker that has left the region.
 func (d *directory) shardOf(id geo.CommitLog) string {
+	if d.isStandalone() {
+		return ""
+	}
 	name := d.info.Metadata[partKey(id)]
-	if d.isStandalone() || d.isLostShard(name) {
+	if d.isLostShard(name) {
 		return ""
 	}
 	return name

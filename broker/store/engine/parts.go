@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"slices"
 	"strings"
 
 	"geomq/broker/store/shard"
@@ -40,13 +41,17 @@ func (e *Engine) Parts() (ids []geo.CommitLog) {
 }
 
 // Copies is like Parts, but returns the state of each copy. That of a follower may lag.
-func (e *Engine) Copies() (infos []shard.Info) {
-	for _, s := range e.supervisors() {
-		if r := s.replica.Load(); r != nil {
-			infos = append(infos, r.parts(e.directory.Load())...)
-		}
+func (e *Engine) Copies() []shard.Info {
+	var ofShards [][]shard.Info
+	for _, r := range e.replicas() {
+		ofShards = append(ofShards, r.parts(e.directory.Load()))
 	}
-	return infos
+	return slices.Concat(ofShards...)
+}
+
+// HasUnclean reports whether Copies may have an unclean part. It is much cheaper.
+func (e *Engine) HasUnclean() bool {
+	return slices.ContainsFunc(e.replicas(), func(r *replica) bool { return r.HasUnclean() })
 }
 
 // AllParts lists the parts of the region, as far as this broker knows them. Some may be in the middle of their creation or removal.

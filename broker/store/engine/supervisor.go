@@ -232,14 +232,11 @@ func (r *replica) leads(now time.Time) bool {
 }
 
 // parts lists the shard's parts, without those that a move has closed, or that the directory has in another shard.
-func (r *replica) parts(d *directory) (infos []shard.Info) {
-	for _, info := range r.Parts() {
+func (r *replica) parts(d *directory) []shard.Info {
+	return slices.DeleteFunc(r.Parts(), func(info shard.Info) bool {
 		name := d.shardOf(info.ID)
-		if info.ID != directoryID && !info.Move.Closed && (name == "" || name == r.name) {
-			infos = append(infos, info)
-		}
-	}
-	return infos
+		return info.ID == directoryID || info.Move.Closed || (name != "" && name != r.name)
+	})
 }
 
 // follow starts a term for each Writer, passes the placement to the member, and takes the directory from the control shard.

@@ -125,11 +125,23 @@ func extentOf(log *commitlog.Log) geo.Range { return log.NewReader().Extent().Ra
 func (s *Shard) Parts() []Info {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	var infos []Info
+	infos := make([]Info, 0, len(s.parts))
 	for _, p := range s.visibleParts() {
 		infos = append(infos, p.Info)
 	}
 	return infos
+}
+
+// HasUnclean reports whether any part is unclean.
+func (s *Shard) HasUnclean() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, p := range s.parts {
+		if p.Unclean {
+			return true
+		}
+	}
+	return false
 }
 
 // Part returns the state of a part, or false if the shard has none with that ID.
