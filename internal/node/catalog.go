@@ -7,9 +7,11 @@ import (
 	"iter"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"geomq/broker/consume/virtual"
+	"geomq/configs"
 	"geomq/dedupe"
 	"geomq/geo"
 	"geomq/geo/entry"
@@ -27,11 +29,33 @@ type catalog struct {
 	metadata   *metadata
 	components *components
 	workers    *workerSet
+	streams    atomic.Pointer[streamList] // the last result of Streams, which each pull request needs
 }
 
-func (c *catalog) Streams() (streams []virtual.Stream) {
-	for _, log := range slices.Concat(c.shared.Settings.Current().Logs, c.metadata.deadLetterLogs.All()) {
-		if !slices.Contains(log.Regions, c.shared.Config.Region) {
+// streamList has the virtual streams of some settings and dead-letter logs. Both are replaced when they change.
+type streamList struct {
+	settings *configs.Config
+	dead     []configs.Log
+	streams  []virtual.Stream
+}
+
+func (c *catalog) Streams() []virtual.Stream {
+	settings := c.shared.Settings.Current()
+	dead := c.metadata.deadLetterLogs.All()
+	list := c.streams.Load()
+	if list == nil || list.settings != settings || !sameSlice(list.dead, dead) {
+		list = &streamList{settings, dead, streamsOf(slices.Concat(settings.Logs, dead), c.shared.Config.Region)}
+		c.streams.Store(list)
+	}
+	return list.streams
+}
+
+// sameSlice reports whether a and b have the same memory.
+func sameSlice[T any](a, b []T) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+
+func streamsOf(all []configs.Log, region geo.Region) (streams []virtual.Stream) {
+	for _, log := range all {
+		if !slices.Contains(log.Regions, region) {
 			continue
 		}
 		whole := virtual.Stream{

@@ -60,7 +60,7 @@ type Progress struct {
 
 // Catalog provides the logs and consumer groups of a node. Its methods must be safe for concurrent use.
 type Catalog interface {
-	// Streams returns all virtual streams.
+	// Streams returns all virtual streams. The caller must not modify them.
 	Streams() []Stream
 	// Parts returns the CommitLogs of a log, this region's first. It returns none while the node is starting.
 	Parts(geo.LogName) []geo.CommitLog

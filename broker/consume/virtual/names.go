@@ -101,11 +101,12 @@ func (n *streamNames) watch(ctx context.Context) {
 	exposed := map[string][]string{}
 	backoff := sys.Backoff{Min: redialInterval, Max: idleInterval}
 	for {
-		current := n.catalog.Streams()
+		current := map[string]bool{}
+		for _, stream := range n.catalog.Streams() {
+			current[stream.Name] = true
+		}
 		n.mu.Lock()
-		maps.DeleteFunc(n.shadows, func(key shadowKey, _ bool) bool {
-			return !slices.ContainsFunc(current, func(stream Stream) bool { return stream.Name == key.name })
-		})
+		maps.DeleteFunc(n.shadows, func(key shadowKey, _ bool) bool { return !current[key.name] })
 		n.mu.Unlock()
 		_, failed := n.streamsOf(ctx, &Caller{Account: datadir.AppAccount})
 		wanted := map[string][]string{}

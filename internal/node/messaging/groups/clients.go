@@ -252,8 +252,14 @@ func (a *Applications) Clients(g *group.Definition) (all []*group.Client) {
 
 // Progress returns g's position on the CommitLogs of a log, and on those of its dead-letter log that hold retries for g.
 func (a *Applications) Progress(g *group.Definition, log geo.LogName) (all []virtual.Progress) {
-	for _, l := range a.activeLogs(g) {
-		if l.ID.Log == log || (!serves(l, g) && deadletters.Source(l.ID.Log) == log) {
+	var related []*logs.Log // sessions call this several times per second, and a node may have thousands of parts
+	for _, l := range a.Workers.Logs() {
+		if l.ID.Log == log || deadletters.Source(l.ID.Log) == log {
+			related = append(related, l)
+		}
+	}
+	for _, l := range a.activeAmong(related, g) {
+		if l.ID.Log == log || !serves(l, g) {
 			part := g.PartOf(l.ID, a.Config.Region)
 			share := a.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), l.ID.Origin)
 			all = append(all, virtual.Progress{Log: l.ID, Done: share.Done, Left: share.Lag, Assigned: share.Turn.Region == a.Config.Region})

@@ -249,17 +249,25 @@ func (c *Coordinator) consumes(log *logs.Log, g *group.Definition) *group.Defini
 
 // activeLogs returns logsOf(g) and the dead-letter logs in which retries are waiting for g.
 func (c *Coordinator) activeLogs(g *group.Definition) []*logs.Log {
-	on := c.logsOf(g)
-	for _, log := range c.Workers.Logs() {
+	return c.activeAmong(c.Workers.Logs(), g)
+}
+
+// activeAmong is like activeLogs for some of the node's logs.
+func (c *Coordinator) activeAmong(candidates []*logs.Log, g *group.Definition) []*logs.Log {
+	var served, retried []*logs.Log
+	for _, log := range candidates {
+		if serves(log, g) {
+			served = append(served, log)
+		}
 		if c.Dead.Logs.Retries(&log.Config, g) == nil {
 			continue
 		}
 		part := g.PartOf(log.ID, c.Config.Region)
 		if c.Positions.Share(PositionKey{Group: g.Name, Part: part}, g.Start(part), log.ID.Origin).Lag > 0 {
-			on = append(on, log)
+			retried = append(retried, log)
 		}
 	}
-	return on
+	return append(served, retried...)
 }
 
 // NotePurge takes a control.LogDeleted record, so that purged messages do not count as expired.

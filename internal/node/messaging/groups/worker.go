@@ -10,9 +10,11 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/consume/consumers"
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/internal/node/messaging/groups/deadletters"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/sys"
 )
@@ -44,6 +46,7 @@ const (
 type logWorker struct {
 	*groupLog
 	all, on       []*group.Definition // all known groups, and those that consume the log
+	settings      *configs.Log        // with which all was compared
 	states        []*consumer         // for each group in on
 	changing      []*consumer         // those that a partial round examines
 	hasOrdered    bool                // on has an ordered group
@@ -253,31 +256,33 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 }
 
 // setDefinitions selects the groups that consume the log. Both the old and the new definitions are sorted by name.
+//
+// Each new definition reaches the workers of all logs, so those that have not changed are not compared with the log again.
 func (w *logWorker) setDefinitions(definitions []*group.Definition) {
 	previous, states := w.on, w.states
+	compared := w.all
+	if settings := w.Current(); settings != w.settings || deadletters.IsLog(settings) { // retries also depend on another log
+		w.settings = settings
+		compared = nil
+	}
 	w.all = definitions
 	w.on = make([]*group.Definition, 0, len(previous)+1)
 	w.states = make([]*consumer, 0, len(previous)+1)
 	w.hasOrdered = false
-	at := 0
+	var at, comparedAt int
 	for _, g := range definitions {
-		for at < len(previous) && previous[at] != g && previous[at].Name < g.Name {
-			at++
-		}
 		var state *consumer
-		if at < len(previous) && previous[at] == g {
-			state = states[at]
-			at++
-		} else if g = w.coord.consumes(w.Log, g); g != nil {
-			state = cmp.Or(w.known[g.Name], &consumer{moved: true})
-			if state.group != nil && !slices.Equal(state.group.Filter(), g.Filter()) {
-				state.revision = 0 // a reload extends a filter without a new revision
-			}
-			state.group = g
-			w.noteChange(state)
-			w.known[g.Name] = state
-		} else {
+		wasCompared := seek(compared, &comparedAt, g)
+		switch {
+		case seek(previous, &at, g):
+			state = states[at-1]
+		case wasCompared:
 			continue
+		default:
+			if g = w.coord.consumes(w.Log, g); g == nil {
+				continue
+			}
+			state = w.redefine(g)
 		}
 		w.on = append(w.on, g)
 		w.states = append(w.states, state)
@@ -287,6 +292,32 @@ func (w *logWorker) setDefinitions(definitions []*group.Definition) {
 	if len(w.known) > len(w.on) {
 		w.forgetOthers()
 	}
+}
+
+// seek advances an index of definitions that are sorted by name. It reports whether it has found g, which it then passes.
+func seek(sorted []*group.Definition, at *int, g *group.Definition) bool {
+	for ; *at < len(sorted); *at++ {
+		switch other := sorted[*at]; {
+		case other == g:
+			*at++
+			return true
+		case other.Name >= g.Name:
+			return false
+		}
+	}
+	return false
+}
+
+// redefine returns the state of a group's consumer with a new definition.
+func (w *logWorker) redefine(g *group.Definition) *consumer {
+	state := cmp.Or(w.known[g.Name], &consumer{moved: true})
+	if state.group != nil && !slices.Equal(state.group.Filter(), g.Filter()) {
+		state.revision = 0 // a reload extends a filter without a new revision
+	}
+	state.group = g
+	w.noteChange(state)
+	w.known[g.Name] = state
+	return state
 }
 
 // forgetOthers drops the state of the groups that are no longer in w.on.

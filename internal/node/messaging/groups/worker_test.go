@@ -3,6 +3,7 @@ package groups
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"geomq/geo/control"
 	"geomq/geo/group"
 	"geomq/geo/states"
+	"geomq/internal/node/messaging/groups/deadletters"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/peers"
@@ -257,4 +259,26 @@ func TestWatchdogIgnoresAnEarlierIncarnation(t *testing.T) {
 			t.Errorf("the acknowledgements of incarnation 1 have given incarnation %d the positions %+v", life, shares)
 		}
 	}
+}
+
+func TestWorkerComparesOnlyNewDefinitionsWithItsLog(t *testing.T) {
+	log := &logs.Log{Config: configs.Log{Name: "ORDERS", Topics: []geo.Topic{"orders.>"}}}
+	coord := &Coordinator{Dead: &deadletters.Store{Logs: deadletters.NewLogs(nil, nil)}}
+	w := &logWorker{groupLog: &groupLog{Log: log, coord: coord}, known: map[string]*consumer{}, watchdog: newAckWatchdog(nil)}
+	audit := &group.Definition{Name: "audit", Topic: "orders.>"}
+	billing := &group.Definition{Name: "billing", Topic: "invoices.>"}
+	mail := &group.Definition{Name: "mail", Topic: "orders.created"}
+	expect := func(defined []*group.Definition, want ...*group.Definition) {
+		t.Helper()
+		w.setDefinitions(defined)
+		if !slices.Equal(w.on, want) {
+			t.Fatalf("the log has the groups %+v, want %+v", w.on, want)
+		}
+	}
+	expect([]*group.Definition{billing, mail}, mail)
+	billing.Topic = "orders.>" // definitions are immutable, so only another comparison would notice this
+	expect([]*group.Definition{audit, billing, mail}, audit, mail)
+
+	log.Reconfigure(log.Config)
+	expect([]*group.Definition{audit, billing, mail}, audit, billing, mail)
 }
