@@ -33,7 +33,8 @@
 // Tombstones expires deleted groups once every region has reported that it knows of their deletion.
 //
 // A node appends changes to groups.journal, so idle groups cost no writes. It replaces groups.json at shutdown, and
-// when the journal has become as large. It syncs the writes that contain definitions.
+// when the journal has become as large. It syncs the writes that contain definitions. While thousands of positions change, it saves
+// them only every 3 s.
 //
 // # Starts
 //

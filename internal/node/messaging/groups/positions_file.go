@@ -74,6 +74,7 @@ type savedFiles struct {
 	checksum uint32     // of the snapshot
 	room     int        // bytes that the journal may still grow
 	changes  uint64     // Positions.changes at the last save
+	shares   int        // that the last save had
 	written  baselines
 }
 
@@ -91,6 +92,7 @@ func (pos *Positions) save(file string, snapshot bool) (err error) {
 	saved.mu.Lock()
 	defer saved.mu.Unlock()
 	s, snapshot := pos.takeUnsaved(snapshot || !saved.valid || saved.room <= 0)
+	saved.shares = len(s.Shares)
 	switch {
 	case snapshot:
 		_, saved.written = baselines{}.reduce(s.Shares)
@@ -104,6 +106,20 @@ func (pos *Positions) save(file string, snapshot bool) (err error) {
 		return fmt.Errorf("save group positions: %w", err)
 	}
 	return nil
+}
+
+// lastSaved returns the number of positions in the last save.
+func (pos *Positions) lastSaved() int {
+	pos.saved.mu.Lock()
+	defer pos.saved.mu.Unlock()
+	return pos.saved.shares
+}
+
+// hasUnsavedDefinitions reports whether a definition has changed or expired since the last save.
+func (pos *Positions) hasUnsavedDefinitions() bool {
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	return len(pos.unsaved) > 0 || pos.rewrite
 }
 
 // takeUnsaved returns the changes since the last save, or the whole table if that is requested or necessary.

@@ -30,6 +30,8 @@ const (
 	resendInterval = 2 * time.Second
 	// initialSyncTimeout is how long a starting node waits for the assignments known to other regions.
 	initialSyncTimeout = 5 * time.Second
+	// After a save, the next one waits a syncInterval for each sharesPerInterval positions in it, but at most maxSaveIntervals.
+	sharesPerInterval, maxSaveIntervals = 300, 10
 )
 
 // positionSync exchanges a node's Positions with other nodes, and saves them.
@@ -148,6 +150,8 @@ func (s *positionSync) saveChanges(ctx context.Context, unsaved <-chan struct{})
 		var retry <-chan time.Time
 		if err != nil {
 			retry = time.After(time.Second)
+		} else {
+			s.paceSaves(ctx)
 		}
 		select {
 		case <-unsaved:
@@ -156,6 +160,16 @@ func (s *positionSync) saveChanges(ctx context.Context, unsaved <-chan struct{})
 		}
 	}
 	s.saveOnce(s.positions.SaveSnapshot)
+}
+
+// paceSaves waits after a large save. A failover changes every position several times, and needs the CPU for the groups themselves.
+// The cursors and the other regions have these changes too, so only a new definition is urgent.
+func (s *positionSync) paceSaves(ctx context.Context) {
+	for range min(s.positions.lastSaved()/sharesPerInterval, maxSaveIntervals) {
+		if s.positions.hasUnsavedDefinitions() || !sys.Sleep(ctx, syncInterval) {
+			return
+		}
+	}
 }
 
 // saveOnce stores the positions for a caller that cannot retry.

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -14,6 +16,7 @@ import (
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // Starting the senders for 40 regions at once lets the race detector find shared state.
@@ -116,4 +119,42 @@ func TestInitialSyncWaitsOnlyForASilentRegion(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestManyPositionsAreSavedLessOftenThanDefinitions(t *testing.T) {
+	const parts, rounds = 3000, 12
+	synctest.Test(t, func(t *testing.T) {
+		cfg := &configs.Config{Region: "us-east", Regions: []geo.Region{"us-east"}, Data: t.TempDir()}
+		shared := &service.Shared{Config: cfg, Settings: testkit.FixedSettings{Config: cfg}, Role: logs.StandaloneRole{}}
+		pos := NewPositions("us-east")
+		define := func(name string) {
+			pos.Define(&group.Definition{Name: name, Revision: 1, Life: 1, Topic: "orders.>", Scope: group.Once, AckWait: time.Minute, MaxAckPending: 10})
+		}
+		define("billing")
+		var running sync.WaitGroup
+		t.Cleanup(running.Wait)
+		running.Go(func() { newPositionSync(shared, pos, nil).run(t.Context()) })
+
+		saves := map[uint64]bool{}
+		for round := range geo.Offset(rounds) {
+			for part := range parts {
+				pos.AddProgress(PositionKey{Group: "billing", Part: group.Part(fmt.Sprint(part))}, group.Progress{Life: 1, Done: group.UpTo(round + 1)})
+			}
+			time.Sleep(syncInterval)
+			synctest.Wait()
+			saves[pos.saved.changes] = true
+		}
+		if len(saves) < 2 || len(saves) > rounds/3 {
+			t.Errorf("%d rounds of changes were saved %d times", rounds, len(saves))
+		}
+
+		define("audit")
+		time.Sleep(2 * syncInterval)
+		synctest.Wait()
+		loaded := NewPositions("us-east")
+		must.NoError(t, loaded.Load(filepath.Join(cfg.Data, File)))
+		if loaded.Definition("audit") == nil {
+			t.Error("the new definition has not been saved")
+		}
+	})
 }
