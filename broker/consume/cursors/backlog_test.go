@@ -65,3 +65,30 @@ func TestFilteredConsumerPassesManyDeletionsButNoLoss(t *testing.T) {
 		}
 	})
 }
+
+func TestCompleteFetchPassesNoOtherSubjects(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r := newRunner(t)
+		r.run("start")
+		r.run("append rare")
+		r.run("append other times=5")
+		r.run("define c filter_subject=rare")
+		r.run("fetch c relay messages=1")
+		r.run("define c")
+		if got := r.run("pull c x"); !slices.Contains(got, "x: 2 other seq=2 pending=4") {
+			t.Errorf("a wider filter has received %q", got)
+		}
+	})
+}
+
+// A message that is rejected again and again is due at the start of every turn.
+func TestOldRedeliveryLeavesTheTurnForNewMessages(t *testing.T) {
+	const window, old, next = 100, 1, 5000
+	var b budget
+	if !b.spend(old, true, window) || !b.spend(next, false, window) || !b.spend(next+window, false, window) {
+		t.Error("the turn has ended within the window of the new messages")
+	}
+	if b.spend(next+window+1, false, window) {
+		t.Error("the turn has continued beyond the window")
+	}
+}

@@ -19,17 +19,17 @@ const maxLoads = 1024
 // budget limits the work of one consumer in one cycle of its leader. The zero value is unused.
 type budget struct {
 	loads int
-	// horizon is the end of the source's window from the first offset on, or 0 before that.
+	// horizon is the end of the source's window from the first new offset on, or 0 before that.
 	horizon geo.Offset
 }
 
-// spend reports whether the consumer may load or search an offset.
-func (b *budget) spend(offset, window geo.Offset) bool {
-	if b.loads == 0 {
+// spend reports whether the consumer may load or search an offset. due is set for a redelivery, which may be anywhere.
+func (b *budget) spend(offset geo.Offset, due bool, window geo.Offset) bool {
+	if b.horizon == 0 && !due {
 		b.horizon = offset + window
 	}
 	b.loads++
-	return b.loads <= maxLoads && offset <= b.horizon
+	return b.loads <= maxLoads && (due || offset <= b.horizon)
 }
 
 // supply is the reason why a consumer has stopped delivering.
@@ -109,7 +109,7 @@ func (c *consumer) peek(form part.Form, budget *budget, now time.Time) (*entry.E
 				return nil, supply
 			}
 		}
-		if !budget.spend(offset, c.part.source.window) {
+		if !budget.spend(offset, due, c.part.source.window) {
 			c.schedule()
 			return nil, available
 		}
@@ -151,6 +151,9 @@ func (c *consumer) nextNew() (geo.Offset, supply) {
 	if c.blockedAt = c.reader.findLatest(last); c.blockedAt != 0 {
 		c.part.source.load(c.blockedAt, part.Escaped) // reports the damage
 		return 0, unreadable
+	}
+	if c.pulls.firstTaker() == nil && c.reader.pending(last) == 0 { // see hasMore
+		return 0, drained
 	}
 	offset, found := c.reader.next(last)
 	if !found {

@@ -82,7 +82,7 @@ func runAround(refs []*chunkRef, number int) []*chunkRef {
 
 // noteScan counts a scan of a chunk, and reports whether its run should get an index instead.
 //
-// The count outlasts that index. If it began again after an eviction, the chunks that its scans add to the cache would evict the
+// The count outlasts that index, which a single search therefore builds again. If it began again after an eviction, the chunks that its scans add to the cache would evict the
 // indexes of other runs, and so on.
 func (l *Log) noteScan(s *segment, number, runLength int, covers geo.Range) bool {
 	l.mu.Lock()
