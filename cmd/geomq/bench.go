@@ -42,7 +42,8 @@ func newBenchMirror(a *app) *cobra.Command {
 		Long: `mirror measures how fast an empty replica catches up with an origin that holds
 many events. It alternates between a geomq link and a JetStream mirror over a
 leafnode connection with s2 compression. It also measures publishing, without
-replication and until it is replicated, and, on Linux, CPU time, memory and idle cost.
+replication and until it is replicated, and, on Linux, CPU time, memory and
+idle cost.
 
 Each round starts two new regions of separate processes with TLS. They are
 connected directly, unless --delay or --mbit is given. With either, even if it

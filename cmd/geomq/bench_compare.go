@@ -15,11 +15,10 @@ func newBenchClients(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "clients",
 		Short: "Compare concurrent producers and consumer groups with plain JetStream",
-		Long: `clients measures a producer that waits for each acknowledgement, and then 256 of them:
-without replication, with it, and with a confirmation from the other region. It then
-consumes the messages through a group. Each step runs for up to 2 s.
-
-It alternates with plain NATS servers, as geomq bench mirror does.`,
+		Long: `clients measures a producer that waits for each acknowledgement, and then 256 of
+them: without replication, with it, and with a confirmation from the other
+region. It then consumes the messages through a group. Each step runs for up
+to 2 s. It alternates with plain NATS servers, as geomq bench mirror does.`,
 		Example: `  geomq bench clients
   geomq bench clients --sync --input events.ndjson.gz`,
 		Args: arguments(),

@@ -133,6 +133,8 @@ func (c *cluster) start(names ...string) {
 // connQueue implements publish.SendQueue. The real one needs a stream, and these servers run without JetStream's own cluster.
 type connQueue struct{ *wire.Conn }
 
+func (connQueue) HasSubscriber([]byte, uint64) bool { return false }
+
 func (q connQueue) Send(inbox, _, reply string, header, body []byte) {
 	_ = q.Publish(inbox, reply, header, body) // its server may have been killed
 }

@@ -2,6 +2,7 @@ package view
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -14,6 +15,7 @@ import (
 	"github.com/google/uuid"
 
 	"geomq/geo"
+	"geomq/geo/chunk"
 	"geomq/geo/entry"
 	"geomq/mirror"
 )
@@ -92,6 +94,10 @@ func (m *memory) Append(_ context.Context, _ geo.Offset, applied func(geo.Offset
 type memoryAppender struct {
 	*memory
 	applied func(geo.Offset)
+}
+
+func (a *memoryAppender) AppendChunks(context.Context, []chunk.Packed, time.Duration) error {
+	return errors.ErrUnsupported
 }
 
 func (a *memoryAppender) Append(_ context.Context, some []entry.Entry) error {
