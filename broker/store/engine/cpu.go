@@ -46,9 +46,13 @@ func (g *cpuGauge) IsShort() bool {
 	return isShort
 }
 
-// IsSpare reports whether there is no queue now, and IsShort has been false for calmTime.
+// IsSpare reports whether calmTime has passed since IsShort was true, or IsSpare has found a queue. Otherwise a caller that asks for
+// each segment would find a spare moment on any busy broker.
 func (g *cpuGauge) IsSpare() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return time.Since(g.shortAt) >= calmTime && !g.isQueued()
+	if g.isQueued() {
+		g.shortAt = time.Now()
+	}
+	return time.Since(g.shortAt) >= calmTime
 }

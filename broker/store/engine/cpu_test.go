@@ -13,8 +13,8 @@ func TestOnlyALastingQueueIsAShortage(t *testing.T) {
 		g := &cpuGauge{isQueued: func() bool { return queued }}
 		for n := range 99 {
 			queued = n%3 == 0
-			if g.IsShort() || g.IsSpare() == queued {
-				t.Fatalf("sample %d of a light load: the CPU is short, or spare despite a queue", n)
+			if g.IsShort() || g.IsSpare() {
+				t.Fatalf("at sample %d of a moderate load, the CPU is short or spare", n)
 			}
 		}
 		queued = true
