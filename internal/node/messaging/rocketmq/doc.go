@@ -144,8 +144,8 @@
 // messages once for each region.
 //
 // A team needs create_groups to change a group. The broker checks the user's rights for pausing and deleting. The
-// listener checks them itself for resets, searches, the commits of pull consumers, the list of clients, transaction
-// checks and replies.
+// listener checks them itself for batched acknowledgements, resets, searches, the commits of pull consumers, the list of
+// clients, transaction checks and replies.
 //
 // # Concurrency
 //

@@ -23,7 +23,8 @@ const statusTimeout = 500 * time.Millisecond
 // ConnectionName is the name of the listener's connections to the broker.
 const ConnectionName = "geomq RocketMQ listener"
 
-// session is the connection to the broker that a user's clients share. The broker enforces the user's rights.
+// session is the connection to the broker that a user's clients share. The broker enforces the user's rights, except
+// on sends and batched acknowledgements, which bypass the connection.
 type session struct {
 	server *Server
 	user   string
@@ -145,6 +146,8 @@ func (s *session) pull(ctx context.Context, stream, consumer string, request pul
 			return nats.ErrTimeout
 		case ended:
 			return statusError(m.Header)
+		case !s.nc.IsConnected(): // the user may have been revoked, and the bound inbox outlives the connection
+			return nats.ErrDisconnected
 		}
 		deliveries, err := deliveriesOf(m)
 		if err != nil {
