@@ -1,7 +1,6 @@
 package broker
 
 import (
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,7 +11,6 @@ import (
 
 	"github.com/nats-io/nats.go"
 
-	"geomq/broker/cluster"
 	"geomq/broker/log/logdef"
 	"geomq/geo"
 	"geomq/geo/batch"
@@ -219,13 +217,7 @@ func TestHandOverAnswersEveryBatch(t *testing.T) {
 	for _, b := range brokers {
 		before := acknowledged.Load()
 		await(t, func() bool { return acknowledged.Load() > before+30 || t.Failed() })
-		await(t, func() bool {
-			err := b.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {})
-			if err != nil && !errors.Is(err, cluster.ErrStillLeads) {
-				t.Fatal(err)
-			}
-			return err == nil
-		})
+		handOverAll(t, b)
 	}
 	stopped.Store(true)
 	producers.Wait()

@@ -77,13 +77,7 @@ func TestHandOverAnswersEveryPublishAndAck(t *testing.T) {
 	for _, b := range slices.Concat(brokers, brokers) {
 		before := acknowledged.Load()
 		await(t, func() bool { return acknowledged.Load() > before+30 || t.Failed() })
-		await(t, func() bool {
-			err := b.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {})
-			if err != nil && !errors.Is(err, cluster.ErrStillLeads) {
-				t.Fatal(err)
-			}
-			return err == nil
-		})
+		handOverAll(t, b)
 	}
 	stop()
 	producers.Wait()
@@ -265,4 +259,16 @@ func TestHandOverMovesTheLeadersOfClientsStreams(t *testing.T) {
 			return nil
 		})
 	}
+}
+
+// handOverAll returns once b has handed over everything that it leads.
+func handOverAll(t *testing.T, b *Broker) {
+	t.Helper()
+	await(t, func() bool {
+		err := b.HandOver(deadline(t), func(string) bool { return true }, func(int, int) {})
+		if err != nil && !errors.Is(err, cluster.ErrStillLeads) {
+			t.Fatal(err)
+		}
+		return err == nil
+	})
 }

@@ -175,7 +175,7 @@ func (d *Decoder) Decode(encoded []byte, detail Detail) (*Chunk, error) {
 	return c, nil
 }
 
-// decodeSections returns a chunk whose entries lack their Kept.
+// decodeSections returns a chunk whose entries have no Kept yet.
 func (d *Decoder) decodeSections(meta *Meta, columns, payload section, detail Detail) (_ *Chunk, err error) {
 	if d.columns, err = columns.decompress(d.columns); err != nil {
 		return nil, err

@@ -30,7 +30,7 @@ type reader struct {
 	found   geo.Ranges // by a search; includes the holes that the cursor must examine
 	unknown geo.Range  // yet to be searched
 	matches geo.Ranges // among the new messages
-	passed  geo.Offset // the cursor's last offset; they may lack the messages through it
+	passed  geo.Offset // the cursor's last offset; the messages through it may be missing from them
 	// unseen is the last offset that the reader has ruled out without reading its subject. A match may have been removed there.
 	unseen geo.Offset
 
@@ -116,25 +116,19 @@ func (r *reader) next(last geo.Offset) (geo.Offset, bool) {
 			return offset, true
 		}
 	}
-	if r.found = after(r.found, from); len(r.found) > 0 {
+	r.found = r.found[r.found.Search(from+1):]
+	if len(r.found) > 0 {
 		return max(from+1, r.found[0].First), true
 	}
 	r.found = nil
 	if offset := max(from+1, r.unknown.First); offset <= r.unknown.Last {
 		return offset, true
 	}
-	if r.matches = after(r.matches, from); len(r.matches) > 0 {
+	r.matches = r.matches[r.matches.Search(from+1):]
+	if len(r.matches) > 0 {
 		return max(from+1, r.matches[0].First), true
 	}
 	return 0, false
-}
-
-// after drops the ranges that end at or before an offset.
-func after(ranges geo.Ranges, offset geo.Offset) geo.Ranges {
-	for len(ranges) > 0 && ranges[0].Last <= offset {
-		ranges = ranges[1:]
-	}
-	return ranges
 }
 
 func (r *reader) register() {

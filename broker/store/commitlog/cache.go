@@ -83,8 +83,8 @@ func (c *Cache) put(key cacheKey, value any, bytes int) {
 	c.items[key] = c.order.PushFront(item)
 }
 
-// Expire evicts the chunks that have not been used since its previous call. So it does with subject indexes. The
-// indexes and summaries of segments are much smaller, and stay.
+// Expire evicts the chunks and subject indexes that have not been used since its previous call. The indexes and
+// summaries of segments are much smaller, and stay.
 func (c *Cache) Expire() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
