@@ -76,20 +76,15 @@ func (l *Log) syncNames() error {
 	return nil
 }
 
-// createDir creates the directory, unless that has been done. One that remains from before a failed sync is created again, because
-// a second sync might not store its name.
+// createDir creates the directory, unless that has been done.
 func (l *Log) createDir() error {
 	if l.writer.dirDurable || l.writer.namesChanged {
 		return nil
 	}
-	err := l.options.FS.Mkdir(l.dir)
-	if !errors.Is(err, fs.ErrExist) {
+	if err := l.options.FS.Mkdir(l.dir); !errors.Is(err, fs.ErrExist) {
 		return err
 	}
-	if l.options.FS.Remove(l.dir) != nil { // it has files of the owner
-		return nil
-	}
-	return l.options.FS.Mkdir(l.dir)
+	return nil
 }
 
 // snapshot returns the State of the offsets that have been written. The mutations since the flush may concern later ones.
@@ -159,6 +154,10 @@ func (l *Log) Clean() error {
 	found, err := l.removeUnlisted()
 	if err != nil {
 		return l.wrap("clean", err)
+	}
+	if len(l.segments) == 0 {
+		// The directory may remain from before a failed sync. It is created again, because a second sync might not store its name.
+		_ = l.options.FS.Remove(l.dir) // it may be missing, or have files of the owner
 	}
 	for i, s := range l.segments {
 		switch {

@@ -298,6 +298,30 @@ func TestSingleBrokerSalvagesDamagedWAL(t *testing.T) {
 	}
 }
 
+func TestSalvagedEntriesSurviveAFailedSync(t *testing.T) {
+	broken := vfstest.New(1)
+	o := smallOptions(broken)
+	o.CheckpointBytes = 1 << 20
+	s := openSolo(t, o)
+	create(t, s, orders, Config{})
+	check(t, s.Checkpoint())
+	publish(t, s, orders, 9)
+	broken.Kill()
+	corruptText(t, broken, filesWith(broken, "m5")[0], "m5")
+
+	for n := 1; ; n++ {
+		disk := broken.Clone()
+		disk.FailSync(n)
+		if _, err := OpenSolo(smallOptions(disk)); err == nil {
+			return
+		}
+		disk.Kill()
+		openSolo(t, smallOptions(disk))
+		disk.PowerCut()
+		expectContents(t, openSolo(t, smallOptions(disk)).Shard, orders, spans(1, 4, 6, 9), spans(5, 5))
+	}
+}
+
 func TestManifestIsNeverMisread(t *testing.T) {
 	disk := vfstest.New(1)
 	s := openSolo(t, smallOptions(disk))
