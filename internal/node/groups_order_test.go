@@ -215,7 +215,7 @@ func checkBacklogKeepsItsOrder(t *testing.T, createGroup func(*deployment) error
 	c.awaitInOrder(t, 30)
 }
 
-// The last message before a failover is deleted, so the group can never process it. It must not wait for that.
+// The last message before a failover is deleted, so the group can never process it. It must neither wait for that, nor run past the boundary.
 func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 	t.Parallel()
 	w := newDeployment(t, nil, "us-east", "eu-west", "ap-south")
@@ -233,11 +233,29 @@ func TestOrderedGroupPassesADeletedBoundary(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	c := &orderRecorder{blockAt: 12, resume: make(chan struct{})}
-	c.startMember(w, "ap-south", "ORDERS")
-	c.awaitInOrder(t, 10)
 	w.awaitFailback()
 	w.send("us-east", numbers(21, 30))
+	w.holds("ap-south", "ORDERS@us-east", 20)
+
+	// A member stops just before the deleted message, so the group's position stays there for a while.
+	testkit.Await(t, startTimeout, func(ctx context.Context) error {
+		consumer, err := w.client("ap-south").Consumer(ctx, "ORDERS@us-east", "LEDGER")
+		for err == nil {
+			var m jetstream.Msg
+			if m, err = consumer.Next(jetstream.FetchMaxWait(time.Second)); err != nil {
+				break
+			}
+			if err = m.DoubleAck(ctx); err == nil && string(m.Data()) == "9" {
+				return nil
+			}
+		}
+		return err
+	})
+	w.awaitPart("us-east", "ORDERS@us-east", func(p api.GroupPart) bool { return p.Floor >= 9 })
+
+	c := &orderRecorder{worked: []int{1, 2, 3, 4, 5, 6, 7, 8, 9}, blockAt: 12, resume: make(chan struct{})}
+	c.startMember(w, "ap-south", "ORDERS")
+	c.awaitInOrder(t, 10)
 	w.awaitPart("ap-south", "ORDERS@us-east", func(p api.GroupPart) bool { return p.WaitsFor == "ORDERS@eu-west" })
 	close(c.resume)
 	c.awaitInOrder(t, 29)

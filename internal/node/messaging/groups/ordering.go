@@ -105,31 +105,13 @@ func (s strict) limit(ctx context.Context, lines group.Lines, v *group.View) err
 	if !v.Here.Exists || v.Waits || v.Worker != v.Self || v.Progress.Turn.Region != v.Self {
 		return nil
 	}
-	through, err := s.reachable(ctx, lines.Limit(s.ID.Origin), v.Progress.Done.Floor())
-	if err != nil {
-		return err
-	}
+	through := lines.Limit(s.ID.Origin)
 	if through == 0 && !s.state.limited && !s.consumers[s.group.Name].Limited {
 		return nil
 	}
-	err = s.held.LimitConsumer(ctx, s.group.Name, through)
+	err := s.held.LimitConsumer(ctx, s.group.Name, through)
 	s.state.limited = through > 0 || err != nil
 	return err
-}
-
-// reachable returns limit, or 0 if the group has no more messages through that offset.
-//
-// The message at the limit may have been deleted. The group's position then reaches the limit only with a later
-// message, and the other logs wait for that. With the limit, the group would be stuck.
-func (s strict) reachable(ctx context.Context, limit, done geo.Offset) (geo.Offset, error) {
-	if limit == 0 || limit > s.end {
-		return limit, nil
-	}
-	next, err := s.held.FirstMatching(ctx, s.group.Filter(), geo.Range{First: done + 1, Last: limit})
-	if err != nil || next == 0 {
-		return 0, err
-	}
-	return limit, nil
 }
 
 // lines returns the logs of all origins for this queue, or nil if none can block another. own is the progress of this log.
