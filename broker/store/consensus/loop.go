@@ -116,6 +116,7 @@ func (m *Member) receiveRaft(msg *message) error {
 	t := rm.GetType()
 	isFromLeader := t == raftpb.MsgApp || t == raftpb.MsgHeartbeat || t == raftpb.MsgSnap
 	isCurrent := isFromLeader && rm.GetTerm() >= m.node.BasicStatus().GetTerm()
+	m.noteSilence(rm)
 	if isCurrent {
 		m.quietTicks = 0
 	}
@@ -136,6 +137,22 @@ func (m *Member) receiveRaft(msg *message) error {
 	}
 	_ = m.node.Step(rm) // it refuses the responses of removed members
 	return nil
+}
+
+// noteSilence tells the pacer how long a follower has not heard its leader, or a leader any follower. Only a silence within one term
+// counts, so the failure of a leader does not slow down the election after the next one.
+func (m *Member) noteSilence(rm *raftpb.Message) {
+	status := m.node.BasicStatus()
+	isHeartbeat := rm.GetType() == raftpb.MsgHeartbeat && rm.GetFrom() == status.Lead
+	isResponse := rm.GetType() == raftpb.MsgHeartbeatResp && m.isLeader()
+	if rm.GetTerm() != status.GetTerm() || !(isHeartbeat || isResponse) {
+		return
+	}
+	if m.heartbeatTerm == rm.GetTerm() {
+		m.pacer.received(m.ticks - m.heartbeatTick)
+	}
+	m.heartbeatTerm = rm.GetTerm()
+	m.heartbeatTick = m.ticks
 }
 
 // handleReady does what Raft asks for. The order matters:

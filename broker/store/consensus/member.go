@@ -87,6 +87,8 @@ type Member struct {
 	pacer pacer
 	// quietTicks counts the ticks since the last message of a leader.
 	quietTicks int
+	// These describe the last heartbeat, or the last response to one.
+	heartbeatTerm, heartbeatTick uint64
 	// held has, for some followers, an append without entries.
 	held []*raftpb.Message
 	// ended is the error that has ended the Member.

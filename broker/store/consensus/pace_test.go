@@ -49,3 +49,29 @@ func TestLostQuorumKeepsElectionTimeout(t *testing.T) {
 		t.Error("the election timeout is longer, although no member was slow")
 	}
 }
+
+func TestLateHeartbeatsLengthenElectionTimeout(t *testing.T) {
+	cl, a, _, _, _ := startCluster(t)
+	cl.tick(1)
+	term := a.term()
+	// A starved broker stalls for longer and longer. Each stall would depose a leader whose timeouts had not grown after the previous one.
+	for _, ticks := range []int{lateTicks, 2*lateTicks + 1, 3 * electionTicks} {
+		for range ticks {
+			cl.tickClocks()
+			for _, b := range cl.brokers {
+				b.run()
+			}
+		}
+		cl.tick(2 * maxPace)
+		if !a.leads() || a.term() != term {
+			t.Fatalf("a stall of %d ticks has ended term %d", ticks, term)
+		}
+	}
+
+	cl.tick(3 * relaxTicks)
+	for _, member := range cl.brokers[:3] {
+		if member.pacer.doublings > 0 {
+			t.Errorf("the election timeout of %s is still longer", member.name)
+		}
+	}
+}
