@@ -45,6 +45,8 @@ type Broker struct {
 	infos              access.Infos
 	// configs serializes this broker's changes to a log's definition, and the removals of a stream.
 	configs jsapi.Locks
+	// opening has an element for each log that is being opened.
+	opening chan struct{}
 	store   *logstore.Store
 	roster  *cluster.Roster // nil without a cluster
 	memory  *backpressure.Controller
@@ -94,6 +96,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, err)
 	}
 	b := &Broker{cfg: cfg, lock: lock, localSecret: cfg.Secret, reports: cluster.NewReports(cfg.Name)}
+	b.opening = make(chan struct{}, maxOpening)
 	if len(cfg.Keys) > 0 { // otherwise the holder of a revoked key could derive it
 		b.localSecret = []byte(rand.Text())
 	}

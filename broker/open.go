@@ -16,6 +16,20 @@ import (
 	"geomq/geo"
 )
 
+// maxOpening limits the attempts to open a log that are in flight. If a node started thousands at once, all of them would time out.
+const maxOpening = 48
+
+// admitOpen runs an attempt to open a log, once fewer than maxOpening others are running.
+func (b *Broker) admitOpen(ctx context.Context, attempt func() error) error {
+	select {
+	case b.opening <- struct{}{}:
+	case <-ctx.Done():
+		return context.Cause(ctx)
+	}
+	defer func() { <-b.opening }()
+	return attempt()
+}
+
 // OpenOrigin opens a log that this region writes, and creates it if necessary. An existing log keeps its queue assignment (see
 // Respread), and its topics, retention, dedupe window, sizes and replicas are updated to cfg. If it is not an origin, nothing is
 // changed, and the error is a *jsapi.ConflictError. Several brokers of a cluster may call it concurrently.
@@ -31,7 +45,7 @@ func (b *Broker) OpenOrigin(ctx context.Context, cfg logdef.LogConfig) (*CommitL
 		}
 		return s
 	}
-	if err := b.claim(ctx, cfg.ID, cfg.Topics); err != nil {
+	if err := b.admitOpen(ctx, func() error { return b.claim(ctx, cfg.ID, cfg.Topics) }); err != nil {
 		return nil, fmt.Errorf("open %s as origin: %w", cfg.ID, err)
 	}
 	log, err := b.open(ctx, cfg.ID, want(cfg, cfg.Fenced || cfg.Guarded), func(have *server.StreamInfo) (server.StreamConfig, []string) {
@@ -104,8 +118,11 @@ func (b *Broker) open(ctx context.Context, id geo.CommitLog, want server.StreamC
 	ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 	defer cancel()
 	var log *CommitLog
-	err := jsapi.Retry(ctx, func() (err error) {
-		log, err = b.tryOpen(ctx, id, want, update)
+	err := jsapi.Retry(ctx, func() error {
+		err := b.admitOpen(ctx, func() (err error) {
+			log, err = b.tryOpen(ctx, id, want, update)
+			return err
+		})
 		// A broker that has not created its copy of a new log yet denies that the log exists.
 		if b.cfg.clustered() && (errors.Is(err, ErrNoLog) || jsapi.HasCode(err, jsapi.CodeStreamNotFound)) {
 			return jsapi.ErrNotYet
@@ -170,6 +187,9 @@ func (b *Broker) Lookup(ctx context.Context, id geo.CommitLog) (*CommitLog, erro
 // errors are those of Lookup.
 func (b *Broker) Leader(ctx context.Context, id geo.CommitLog) (string, error) {
 	if name, known := b.KnownLeader(id); known {
+		return name, b.expose(id)
+	}
+	if name := b.store.OtherLeader(id); name != "" { // when brokers are busy, the reports of all logs are late at once
 		return name, b.expose(id)
 	}
 	held, err := b.Lookup(ctx, id)

@@ -64,11 +64,17 @@ type CommitLog struct {
 
 // Stream returns the stream name that clients see, e.g. "ORDERS@us-east", or "ORDERS-0@us-east" if the log has several
 // queues.
-func (c CommitLog) Stream() string {
-	if c.Queue == SoleQueue {
-		return string(c.Log) + "@" + string(c.Origin)
+func (c CommitLog) Stream() string { return string(c.AppendStream(make([]byte, 0, 64))) }
+
+// AppendStream appends the result of Stream to dst.
+func (c CommitLog) AppendStream(dst []byte) []byte {
+	dst = append(dst, c.Log...)
+	if c.Queue != SoleQueue {
+		dst = append(dst, '-')
+		dst = strconv.AppendInt(dst, int64(c.Queue), 10)
 	}
-	return string(c.Log) + "-" + c.Queue.Label() + "@" + string(c.Origin)
+	dst = append(dst, '@')
+	return append(dst, c.Origin...)
 }
 
 // ControlLog returns the log in which a region records its decisions for all other regions.

@@ -40,7 +40,8 @@ const (
 	// timeSlice is how long one period is read while others may be waiting.
 	timeSlice = 20 * time.Millisecond
 	// followInterval is how often new entries are read in the background.
-	followInterval = 250 * time.Millisecond
+	followInterval    = 250 * time.Millisecond
+	maxFollowInterval = 8 * time.Second
 )
 
 // Log is a broker's access to the parts of one log. Its methods are not called concurrently.
@@ -241,12 +242,17 @@ func (x *Index) activePeriods(timeout time.Duration) []period {
 	return slices.Collect(maps.Keys(x.periods))
 }
 
-// follow reads new entries until no period is left.
+// follow reads new entries until no period is left. It slows down while the log is idle, because a query loads what it needs anyway.
 func (x *Index) follow(ctx context.Context) {
-	for active := true; active && sys.Tick(ctx, followInterval); {
+	backoff := sys.Backoff{Min: followInterval, Max: maxFollowInterval}
+	for active := true; active && sys.Tick(ctx, backoff.Next()); {
 		x.withLoader(ctx, followInterval, func(ctx context.Context) bool {
 			done := x.loader.loadActive(ctx)
 			active = x.loader.following
+			if x.loader.busy {
+				x.loader.busy = false
+				backoff.Reset()
+			}
 			return done
 		})
 	}

@@ -158,7 +158,7 @@ func TestIndexReadsNewEntriesOnceAndIsFreedWhenUnused(t *testing.T) {
 				t.Errorf("the index has read %d entries of %d, and keeps %d", log.reads, messages, x.table.used)
 			}
 		})
-		time.Sleep(dedupe.CopyWindow + time.Second)
+		time.Sleep(dedupe.CopyWindow + maxFollowInterval)
 		inspect(x, func() {
 			if x.loader.following || x.table.used > 0 {
 				t.Errorf("the unused index keeps %d entries; following: %t", x.table.used, x.loader.following)

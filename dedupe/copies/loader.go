@@ -36,8 +36,10 @@ type loader struct {
 	maxSlots int
 	parts    []*part // by number
 	// reach is the dedupe.CopyWindow, or less after an overflow.
-	reach                     time.Duration
-	following                 bool // Index.follow is running
+	reach     time.Duration
+	following bool // Index.follow is running
+	// busy is set if a part has grown since Index.follow has last looked, or if a query would not notice its growth.
+	busy                      bool
 	compactedAt, overflowedAt time.Time
 	yieldAt                   time.Time
 	warnedAt                  map[warning]time.Time
@@ -102,7 +104,10 @@ func (l *loader) refresh(ctx context.Context) {
 			l.parts = append(l.parts, &part{id: id, number: number, log: l.log})
 			l.index.addPart(id)
 		}
-		l.parts[number].refresh(ctx)
+		p := l.parts[number]
+		before := p.stored
+		p.refresh(ctx)
+		l.busy = l.busy || p.stored != before || !p.available || p.grown == nil
 	}
 }
 

@@ -29,3 +29,7 @@ func Tick(ctx context.Context, period time.Duration) bool { return Sleep(ctx, Un
 func UntilTick(period time.Duration) time.Duration {
 	return period - (time.Duration(time.Now().UnixNano())+phase)%period
 }
+
+// SkippedTicks returns how many ticks an idle task leaves out if it may run up to stretch times less often. The number is random, so that
+// thousands of such tasks do not run in the same tick.
+func SkippedTicks(stretch int) int { return stretch - 1 - rand.N((stretch+1)/2) }

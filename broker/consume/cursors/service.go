@@ -157,9 +157,9 @@ func (s *Service) Count(id geo.CommitLog) (int, bool) {
 // Counts returns the results of Count that are not zero, by the names of the parts.
 func (s *Service) Counts() map[string]int {
 	counts := map[string]int{}
-	for _, id := range s.Parts() {
-		if n, _ := s.Count(id); n > 0 {
-			counts[id.Stream()] = n
+	for _, p := range s.parts.Range {
+		if p := p.(*leader); p.count.Load() > 0 && p.serving() {
+			counts[p.id.Stream()] = int(p.count.Load())
 		}
 	}
 	return counts

@@ -23,6 +23,8 @@ import (
 // definitionKey is the key of a part's metadata that has its definition as JSON.
 const definitionKey = "stream"
 
+var errNoDefinition error = classified{engine.ErrNoPart, server.NewJSStreamNotFoundError()}
+
 func isLog(info *shard.Info) bool { return info.Metadata[definitionKey] != "" }
 
 // definitionCache has the last definition of each log that was decoded. The zero value is empty.
@@ -37,7 +39,7 @@ type cachedDefinition struct {
 func (c *definitionCache) of(info *shard.Info) (*server.StreamConfig, error) {
 	text := info.Metadata[definitionKey]
 	if text == "" {
-		return nil, classified{engine.ErrNoPart, server.NewJSStreamNotFoundError()}
+		return nil, errNoDefinition
 	}
 	if found, ok := c.logs.Load(info.ID); ok && found.(*cachedDefinition).text == text {
 		return &found.(*cachedDefinition).config, nil

@@ -12,12 +12,12 @@ func (s *Store) Details() (details []server.StreamDetail) {
 	if e == nil {
 		return nil
 	}
-	for _, own := range e.Copies() {
+	for own := range e.Copies() {
 		store, err := e.Open(own.ID)
 		if err != nil {
 			continue
 		}
-		info, err := s.infoOf(&engine.State{Info: own, Extent: store.Extent()})
+		info, err := s.infoOf(&engine.State{Info: *own, Extent: store.Extent()})
 		if err != nil { // it is not a log
 			continue
 		}

@@ -146,10 +146,12 @@ func sealsPlacement(log engine.Placement) engine.Placement {
 // enforcePlacements moves the logs that this broker leads to where their definitions want them, until ctx is cancelled.
 func (s *Store) enforcePlacements(ctx context.Context, e *engine.Engine) {
 	task := sys.Task{Name: "move logs to the brokers that should store them"}
-	for sys.Tick(ctx, placementInterval) {
+	for visited := 0; sys.Tick(ctx, placementInterval*time.Duration(1+visited/partsPerInterval)); {
 		var errs []error
-		for _, info := range e.Copies() {
-			if _, _, due := s.misplaced(e, &info); !due {
+		visited = 0
+		for info := range e.Led() {
+			visited++
+			if _, _, due := s.misplaced(e, info); !due {
 				continue
 			}
 			current, _ := e.LedState(info.ID) // the definition may have changed during the previous move

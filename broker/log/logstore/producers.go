@@ -76,9 +76,12 @@ func (s *Store) checkOverlap(id geo.CommitLog, before, next *server.StreamConfig
 	for _, subject := range next.Subjects {
 		wanted = append(wanted, geo.Topic(subject))
 	}
-	for _, info := range e.Copies() {
-		other, err := s.definitions.of(&info)
-		if err != nil || info.ID == id || info.Config.Replica {
+	for info := range e.Copies() {
+		if info.ID == id || info.Config.Replica || !isLog(info) {
+			continue
+		}
+		other, err := s.definitions.of(info)
+		if err != nil {
 			continue
 		}
 		if slices.ContainsFunc(other.Subjects, func(subject string) bool { return wanted.Overlaps(geo.Topic(subject)) }) {

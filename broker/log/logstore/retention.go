@@ -16,17 +16,22 @@ import (
 )
 
 const (
-	// retentionInterval is the time for which a log may exceed its limits.
+	// retentionInterval is the time for which a log may exceed its limits. It grows by as much for every partsPerInterval.
 	retentionInterval = 200 * time.Millisecond
+	partsPerInterval  = 1000
 	// retentionBatch is how much is read at once to find the entries that exceed a limit on size or count.
 	retentionBatch = 256 << 10
 )
 
+// noLimits stands for the definition of a part that is not a log.
+var noLimits server.StreamConfig
+
 // enforceRetention trims the parts that this broker leads, until ctx is cancelled.
 func (s *Store) enforceRetention(ctx context.Context, e *engine.Engine) {
 	task := sys.Task{Name: "enforce the retention of logs"}
-	for sys.Tick(ctx, retentionInterval) {
-		trims := s.dueTrims(e, time.Now())
+	for interval := retentionInterval; sys.Tick(ctx, interval); {
+		trims, visited := s.dueTrims(e, time.Now())
+		interval = retentionInterval * time.Duration(1+visited/partsPerInterval)
 		errs := make([]error, len(trims))
 		indexes := make([]int, len(trims))
 		for i := range indexes {
@@ -42,22 +47,23 @@ func (s *Store) enforceRetention(ctx context.Context, e *engine.Engine) {
 }
 
 // dueTrims returns a request for each part that has offsets to remove. It fails if the part's limits have changed meanwhile.
-func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Request) {
+func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Request, visited int) {
 	s.replacing.RLock()
 	defer s.replacing.RUnlock()
-	for _, info := range e.Copies() {
-		if !e.Leads(info.ID) {
-			continue
-		}
+	for info := range e.Led() {
+		visited++
 		store, err := e.Open(info.ID)
 		if err != nil {
 			continue
 		}
-		limits, err := s.definitions.of(&info)
-		if err != nil {
-			limits = &server.StreamConfig{}
-		}
 		extent := store.Extent()
+		if extent.Len() == 0 {
+			continue
+		}
+		limits, err := s.definitions.of(info)
+		if err != nil {
+			limits = &noLimits
+		}
 		if s.cfg.MaxAge != nil && hasExpired(&extent, limits.MaxAge, now) && !e.Replicated(info.ID) {
 			limits = new(*limits) // it is shared
 			limits.MaxAge = s.cfg.MaxAge(info.ID, limits.MaxAge)
@@ -67,7 +73,7 @@ func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Reques
 			trims = append(trims, engine.Request{Part: info.ID, IfMetadata: unchanged, Trim: first})
 		}
 	}
-	return trims
+	return trims, visited
 }
 
 // hasExpired reports whether the first entry is older than a limit, which is 0 for none.

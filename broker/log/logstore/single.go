@@ -44,17 +44,17 @@ func revisionOf(info *shard.Info) uint64 {
 
 // fenceSingleCopies fences this broker's single-copy origins, and then lets the engine accept publishes.
 func (s *Store) fenceSingleCopies(ctx context.Context, e *engine.Engine) error {
-	open := slices.DeleteFunc(e.Copies(), func(info shard.Info) bool {
-		return !isLog(&info) || info.Config.Replica || info.Config.Fenced || e.Replicated(info.ID)
+	open := slices.DeleteFunc(slices.Collect(e.Copies()), func(info *shard.Info) bool {
+		return !isLog(info) || info.Config.Replica || info.Config.Fenced || e.Replicated(info.ID)
 	})
-	err := forAll(open, func(info shard.Info) error {
-		definition, err := s.definitions.of(&info)
+	err := forAll(open, func(info *shard.Info) error {
+		definition, err := s.definitions.of(info)
 		if err != nil { // it receives no publishes
 			return nil
 		}
 		ctx, cancel := context.WithTimeout(ctx, jsapi.StartTimeout)
 		defer cancel()
-		r := s.define(&info, new(logdef.Fence(*definition)))
+		r := s.define(info, new(logdef.Fence(*definition)))
 		r.NoWait = true // it has no subscriptions, and the server may not be running yet
 		return e.Do(ctx, r)
 	})

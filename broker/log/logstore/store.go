@@ -177,6 +177,14 @@ func (s *Store) Follows(id geo.CommitLog) bool {
 	return e != nil && e.Follows(id)
 }
 
+// OtherLeader is engine.Engine.OtherLeader.
+func (s *Store) OtherLeader(id geo.CommitLog) string {
+	if e := s.engine.Load(); e != nil {
+		return e.OtherLeader(id)
+	}
+	return ""
+}
+
 // Replicated reports whether other brokers may have copies of a log.
 func (s *Store) Replicated(id geo.CommitLog) bool {
 	if e := s.engine.Load(); e != nil {
@@ -204,8 +212,8 @@ func (s *Store) Parts() (ids []geo.CommitLog) {
 	if e == nil {
 		return nil
 	}
-	for _, info := range e.Copies() {
-		if isLog(&info) {
+	for info := range e.Copies() {
+		if isLog(info) {
 			ids = append(ids, info.ID)
 		}
 	}

@@ -120,7 +120,7 @@ func TestTrimFailsIfTheLimitsWereRaisedMeanwhile(t *testing.T) {
 		}))
 	}
 	setAge(2 * time.Hour)
-	trims := s.dueTrims(s.engine.Load(), time.Now().Add(2*time.Hour))
+	trims, _ := s.dueTrims(s.engine.Load(), time.Now().Add(2*time.Hour))
 	setAge(0)
 	if len(trims) != 1 || !isConflict(s.do(t.Context(), trims[0])) {
 		t.Errorf("the trims %+v were not refused", trims)

@@ -17,8 +17,8 @@ func uncleanOrigins(e *engine.Engine) (ids []geo.CommitLog) {
 	if !e.HasUnclean() { // the health check asks several times per second
 		return nil
 	}
-	for _, info := range e.Copies() {
-		if info.Unclean && isLog(&info) && !info.Config.Replica && !e.Replicated(info.ID) {
+	for info := range e.Copies() {
+		if info.Unclean && isLog(info) && !info.Config.Replica && !e.Replicated(info.ID) {
 			ids = append(ids, info.ID)
 		}
 	}

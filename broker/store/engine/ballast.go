@@ -2,9 +2,11 @@ package engine
 
 import (
 	"context"
-	"crypto/rand"
+	"encoding/binary"
 	"errors"
+	"io"
 	"io/fs"
+	"math/rand/v2"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -29,12 +31,15 @@ type ballast struct {
 	minFree int64
 	wanted  atomic.Int64
 
-	mu   sync.Mutex   // held while the file is changed
-	size atomic.Int64 // of the file
+	mu     sync.Mutex   // held while the file is changed
+	size   atomic.Int64 // of the file
+	random *rand.ChaCha8
 }
 
 func newBallast(fsys vfs.FS, minFree int64) *ballast {
-	b := &ballast{FS: fsys, minFree: minFree}
+	var seed [32]byte
+	binary.LittleEndian.PutUint64(seed[:], rand.Uint64())
+	b := &ballast{FS: fsys, minFree: minFree, random: rand.NewChaCha8(seed)}
 	if f, err := fsys.Open(ballastName); err == nil {
 		size, _ := f.Size() // otherwise it is written again
 		b.size.Store(size)
@@ -105,9 +110,8 @@ func (b *ballast) step() error {
 		return err
 	}
 	if next > size {
-		data := make([]byte, next-size)
-		rand.Read(data) // a file system may compress zeros
-		_, err = f.WriteAt(data, size)
+		// A file system may compress zeros.
+		_, err = io.CopyN(io.NewOffsetWriter(f, size), b.random, next-size)
 	} else {
 		err = f.Truncate(next)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -23,6 +24,8 @@ const (
 	surveyTimeout = time.Second
 	// callTimeout is the time after which the outcome of a call is unknown.
 	callTimeout = 10 * time.Second
+	// retryDelayPerRequest limits the combined rate of retries. Thousands of them would otherwise prevent the election that they wait for.
+	retryDelayPerRequest = 500 * time.Microsecond
 )
 
 // operation is the type of a call. Those before opHandOver concern a broker, and the others the leader of call.Shard.
@@ -36,6 +39,7 @@ const (
 	opDamage    operation = "damage" // see confirmDamage
 	opHandOver  operation = "hand over"
 	opRead      operation = "read"
+	opReadIndex operation = "read index"
 	opChange    operation = "change"
 	opCreate    operation = "create"
 	opRemove    operation = "remove"
@@ -69,6 +73,7 @@ type reply struct {
 	Inventory inventory     `json:",omitzero"`
 	Closing   bool          `json:",omitzero"`
 	Move      *moveReply    `json:",omitzero"`
+	ReadIndex *readIndex    `json:",omitzero"`
 	// Parts have only their IDs, creation times and moves.
 	Parts []shard.Info `json:",omitzero"`
 }
@@ -115,7 +120,7 @@ func (e *Engine) ask(ctx context.Context, broker string, c *call) (reply, error)
 			waiting = false
 		}
 	}
-	if c.Op == opReport || c.Op == opRead || c.Op == opInspect || c.Op == opDamage {
+	if slices.Contains([]operation{opReport, opRead, opReadIndex, opInspect, opDamage}, c.Op) {
 		return reply{}, fmt.Errorf("%w: broker %s does not respond; see geomq status", ErrUnavailable, broker)
 	}
 	return reply{}, fmt.Errorf("%w: broker %s has not responded", ErrUnknown, broker)
@@ -177,6 +182,8 @@ func (e *Engine) execute(ctx context.Context, c *call) (reply, error) {
 		return reply{}, t.requestHandover(ctx, c.Successor)
 	case opRead:
 		return t.read(ctx, &c.Query)
+	case opReadIndex:
+		return t.readIndex(ctx)
 	case opInspect:
 		return t.inspect(ctx, c.Request.Part, &c.Move)
 	case opMove:
@@ -257,26 +264,28 @@ func (e *Engine) locate(ctx context.Context, name string) (leader string, fence 
 type search struct {
 	done   chan struct{}
 	leader string
+	fence  uint64
 	err    error
 }
 
 // locateOnce is like locate, but concurrent callers share one survey. While a shard has no leader, all of its requests keep retrying.
-// With a survey each, they would delay the votes on a busy broker, and thereby prevent the election that they wait for.
-func (e *Engine) locateOnce(ctx context.Context, name string) (leader string, _ error) {
+// With a survey each, they would delay the votes on a busy broker, and thereby prevent the election that they wait for. The fence may
+// date from before the call, which can only make it fail.
+func (e *Engine) locateOnce(ctx context.Context, name string) (leader string, fence uint64, _ error) {
 	own := &search{done: make(chan struct{})}
 	stored, isRunning := e.searches.LoadOrStore(name, own)
 	if !isRunning {
-		own.leader, _, own.err = e.locate(ctx, name)
+		own.leader, own.fence, own.err = e.locate(ctx, name)
 		e.searches.Delete(name)
 		close(own.done)
-		return own.leader, own.err
+		return own.leader, own.fence, own.err
 	}
 	running := stored.(*search)
 	select {
 	case <-running.done:
-		return running.leader, running.err
+		return running.leader, running.fence, running.err
 	case <-ctx.Done():
-		return "", errNoLeader(name)
+		return "", 0, errNoLeader(name)
 	}
 }
 
@@ -287,7 +296,7 @@ func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
 			return result, err
 		}
 	}
-	leader, err := e.locateOnce(ctx, c.Shard)
+	leader, _, err := e.locateOnce(ctx, c.Shard)
 	if err != nil {
 		return reply{}, err
 	}
@@ -296,8 +305,18 @@ func (e *Engine) forward(ctx context.Context, c *call) (reply, error) {
 
 // retry repeats an attempt while it fails with one of the temporary errors, until ctx ends or the engine stops.
 func (e *Engine) retry(ctx context.Context, attempt func() error, temporary ...error) error {
+	isTemporary := func(err error) bool { return isAny(err, temporary) && e.tasks.ctx.Err() == nil }
+	err := attempt()
+	if !isTemporary(err) {
+		return err
+	}
+	e.retrying.Add(1)
+	defer e.retrying.Add(-1)
 	backoff := sys.Backoff{Min: 2 * time.Millisecond, Max: shard.TickInterval}
-	return sys.Retry(ctx, backoff, func(err error) bool { return isAny(err, temporary) && e.tasks.ctx.Err() == nil }, attempt)
+	for isTemporary(err) && sys.Sleep(ctx, max(backoff.Next(), rand.N(time.Duration(e.retrying.Load())*retryDelayPerRequest))) {
+		err = attempt()
+	}
+	return err
 }
 
 func isAny(err error, targets []error) bool {

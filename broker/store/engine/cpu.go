@@ -2,7 +2,6 @@ package engine
 
 import (
 	"math/bits"
-	"runtime/metrics"
 	"sync"
 	"time"
 )
@@ -18,12 +17,6 @@ type cpuGauge struct {
 	mu                 sync.Mutex
 	samples            uint8 // a bit for each of the last results of isQueued
 	sampledAt, shortAt time.Time
-}
-
-func hasRunnableGoroutine() bool {
-	sample := []metrics.Sample{{Name: "/sched/goroutines/runnable:goroutines"}}
-	metrics.Read(sample)
-	return sample[0].Value.Uint64() > 0
 }
 
 // IsShort reports whether most of the recent samples have found a queue. Even a lightly loaded process sometimes has one.

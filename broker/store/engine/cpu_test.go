@@ -7,7 +7,6 @@ import (
 )
 
 func TestOnlyALastingQueueIsAShortage(t *testing.T) {
-	hasRunnableGoroutine() // panics if the runtime lacks the metric
 	synctest.Test(t, func(t *testing.T) {
 		var queued bool
 		g := &cpuGauge{isQueued: func() bool { return queued }}

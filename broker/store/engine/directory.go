@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"geomq/broker/store/shard"
 	"geomq/geo"
@@ -98,10 +99,13 @@ type directory struct {
 	placements map[string][]string
 	// leaders has the broker that should lead each of those shards.
 	leaders map[string]string
+	// partCounts returns the number of parts in each shard.
+	partCounts func() map[string]int
 }
 
 func newDirectory(region []string, info shard.Info) *directory {
 	d := &directory{region: distinct(region), info: info, placements: map[string][]string{}, leaders: map[string]string{}}
+	d.partCounts = sync.OnceValue(d.countParts)
 	if d.isStandalone() {
 		return d
 	}
@@ -120,6 +124,16 @@ func newDirectory(region []string, info shard.Info) *directory {
 		d.leaders[s.Name] = d.leastLeading(s.Brokers, copiesOf(s.Name))
 	}
 	return d
+}
+
+func (d *directory) countParts() map[string]int {
+	counts := map[string]int{}
+	for key, name := range d.info.Metadata {
+		if strings.HasPrefix(key, partPrefix) {
+			counts[name]++
+		}
+	}
+	return counts
 }
 
 func (d *directory) isStandalone() bool { return len(d.region) == 0 }
@@ -151,7 +165,8 @@ func (d *directory) shardOf(id geo.CommitLog) string {
 	if d.isStandalone() {
 		return ""
 	}
-	name := d.info.Metadata[partKey(id)]
+	var buffer [128]byte // unlike partKey, this does not allocate
+	name := d.info.Metadata[string(id.AppendStream(append(buffer[:0], partPrefix...)))]
 	if d.isLostShard(name) {
 		return ""
 	}
@@ -180,6 +195,9 @@ func (e *Engine) compareAndSet(ctx context.Context, d *directory, keys []string,
 	expected := map[string]string{}
 	for _, key := range append([]string{keyStage, keyShards}, keys...) {
 		expected[key] = d.info.Metadata[key]
+	}
+	if len(changes) == 0 && e.confirmDirectory(ctx, expected) {
+		return nil
 	}
 	r := Request{Part: directoryID, IfOpen: true, IfMetadata: expected, Metadata: changes}
 	_, err := e.forward(ctx, &call{Op: opChange, Shard: controlShard, Request: r})

@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,6 +22,7 @@ import (
 // Engine is the storage of one broker. It implements part.Stores.
 type Engine struct {
 	cfg       Config
+	solo      string // the name of the shard without consensus
 	logs      commitlog.Options
 	tasks     *taskGroup
 	transport *transport
@@ -33,6 +35,8 @@ type Engine struct {
 	located, followerEnds sync.Map
 	// searches has the running search for the leader of each shard.
 	searches sync.Map
+	// retrying counts the requests that wait for another attempt.
+	retrying atomic.Int64
 	// behind names the shard that catchUp waits for, or is nil.
 	behind  atomic.Pointer[string]
 	stalled atomic.Bool
@@ -48,6 +52,8 @@ type Engine struct {
 	mu sync.Mutex
 	// shards has an entry from before a shard's directory is created until after it is removed. See receive.
 	shards map[string]*supervisor
+	// sorted has the shards in the order of their names, or is nil after a change. It is never modified.
+	sorted []*supervisor
 }
 
 var _ part.Stores = (*Engine)(nil)
@@ -63,14 +69,14 @@ func Open(ctx context.Context, cfg Config) (*Engine, error) {
 	if err != nil {
 		return nil, fmt.Errorf("find the shards: %w", err)
 	}
-	e := &Engine{cfg: cfg, tasks: newTaskGroup(ctx), shards: map[string]*supervisor{}}
+	e := &Engine{cfg: cfg, solo: soloShard(cfg.Broker), tasks: newTaskGroup(ctx), shards: map[string]*supervisor{}}
 	e.ballast = newBallast(cfg.FS, cfg.MinFree)
-	e.logs = commitlog.Options{FS: e.ballast, Cache: commitlog.NewCache(cfg.CacheBytes), CPU: &cpuGauge{isQueued: hasRunnableGoroutine}}
+	e.logs = commitlog.Options{FS: e.ballast, Cache: commitlog.NewCache(cfg.CacheBytes), CPU: &cpuGauge{isQueued: sys.HasRunnableGoroutine}}
 	e.transport = newTransport(e.tasks, cfg.Broker, cfg.System, e.receive)
 	e.directory.Store(newDirectory(cfg.Region, shard.Info{}))
 
 	e.mu.Lock()
-	e.startShard(soloShard(cfg.Broker), false)
+	e.startShard(e.solo, false)
 	for _, name := range found {
 		if name == controlShard || copiesOf(name) > 1 {
 			e.startShard(name, cfg.Copied)
@@ -153,11 +159,10 @@ func (e *Engine) startPlacedShards() {
 func (e *Engine) supervisors() []*supervisor {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	var all []*supervisor
-	for _, name := range slices.Sorted(maps.Keys(e.shards)) {
-		all = append(all, e.shards[name])
+	if e.sorted == nil {
+		e.sorted = slices.SortedFunc(maps.Values(e.shards), func(a, b *supervisor) int { return cmp.Compare(a.name, b.name) })
 	}
-	return all
+	return e.sorted
 }
 
 // replica returns this broker's copy of a shard, or nil unless it is open.
@@ -199,7 +204,7 @@ func (e *Engine) receive(from, lane string, data []byte) {
 // shardOf returns the shard of a part as far as this broker knows, or "". Its copy of the directory may lag behind its other shards.
 func (e *Engine) shardOf(d *directory, id geo.CommitLog) string {
 	if d.isStandalone() {
-		return soloShard(e.cfg.Broker)
+		return e.solo
 	}
 	if name := d.shardOf(id); name != "" {
 		return name

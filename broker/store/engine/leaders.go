@@ -21,7 +21,7 @@ func (e *Engine) HandOver(ctx context.Context, fit func(broker string) bool, pro
 	counts := make([]int, len(led))
 	total := 0
 	for i, r := range led {
-		counts[i] = len(r.logs(e.directory.Load()))
+		counts[i] = len(r.logs())
 		total += counts[i]
 	}
 	done := 0
@@ -136,6 +136,15 @@ func (e *Engine) readAtKnownLeader(ctx context.Context, c *call) (reply, error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, surveyTimeout)
 	defer cancel()
+	if r, _ := e.replica(c.Shard); r != nil && r.canAnswer(&c.Query) {
+		state, err := r.awaitCurrent(ctx)
+		if err == nil {
+			return r.reply(&c.Query, state)
+		}
+		if !errors.Is(err, errLagging) {
+			return reply{}, err
+		}
+	}
 	return e.ask(ctx, leader, c)
 }
 

@@ -5,12 +5,15 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"iter"
 	"slices"
 	"strings"
+	"time"
 
 	"geomq/broker/store/shard"
 	"geomq/broker/store/vfs"
 	"geomq/geo"
+	"geomq/internal/sys"
 )
 
 // auxiliaryOrigin is not the name of any region.
@@ -32,21 +35,72 @@ func parseID(stream string) (geo.CommitLog, error) {
 	return geo.ParseLogOrView(stream)
 }
 
+// partList has the parts of a shard, until the shard or the directory changes. It is immutable.
+type partList struct {
+	directory *directory
+	outdated  <-chan struct{}
+	parts     []listedPart
+}
+
+type listedPart struct {
+	// Info has only the fields of whose changes shard.Shard.Changed notifies.
+	shard.Info
+	stream string
+}
+
+// parts lists the shard's parts, without those that a move has closed, or that the directory has in another shard. The caller must not
+// modify the result. Many tasks visit all parts several times a second, so the list is kept until it changes.
+func (r *replica) parts() []listedPart {
+	d := r.engine.directory.Load()
+	if list := r.listed.Load(); list != nil && list.directory == d && !sys.IsClosed(list.outdated) {
+		return list.parts
+	}
+	list := &partList{directory: d, outdated: r.Changed()}
+	infos := r.Parts()
+	list.parts = make([]listedPart, 0, len(infos))
+	for _, info := range infos {
+		name := d.shardOf(info.ID)
+		if info.ID == directoryID || info.Move.Closed || (name != "" && name != r.name) {
+			continue
+		}
+		info.Cursors = nil
+		info.LastID = nil
+		info.Edits = nil
+		list.parts = append(list.parts, listedPart{Info: info, stream: info.ID.Stream()})
+	}
+	r.listed.Store(list)
+	return list.parts
+}
+
 // Parts lists the parts of which this broker has a copy.
 func (e *Engine) Parts() (ids []geo.CommitLog) {
-	for _, info := range e.Copies() {
+	for info := range e.Copies() {
 		ids = append(ids, info.ID)
 	}
 	return ids
 }
 
-// Copies is like Parts, but returns the state of each copy. That of a follower may lag.
-func (e *Engine) Copies() []shard.Info {
-	var ofShards [][]shard.Info
-	for _, r := range e.replicas() {
-		ofShards = append(ofShards, r.parts(e.directory.Load()))
+// Copies is like Parts, but yields the state of each copy, without its cursors, last ID and edits. That of a follower may lag. The caller
+// must not modify it.
+func (e *Engine) Copies() iter.Seq[*shard.Info] { return partsOf(e.replicas()) }
+
+// Led is like Copies for the parts that this broker leads.
+func (e *Engine) Led() iter.Seq[*shard.Info] {
+	now := time.Now()
+	return partsOf(slices.DeleteFunc(e.replicas(), func(r *replica) bool { return !r.leads(now) }))
+}
+
+func partsOf(replicas []*replica) iter.Seq[*shard.Info] {
+	return func(yield func(*shard.Info) bool) {
+		for _, r := range replicas {
+			parts := r.parts()
+			for i := range parts {
+				if !yield(&parts[i].Info) {
+					return
+				}
+			}
+		}
 	}
-	return slices.Concat(ofShards...)
 }
 
 // HasUnclean reports whether Copies may have an unclean part. It is much cheaper.
@@ -75,6 +129,15 @@ func (e *Engine) AllParts() (ids []geo.CommitLog) {
 func (e *Engine) Follows(id geo.CommitLog) bool {
 	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
 	return r != nil && r.has(id) && (r.member == nil || r.member.Status().Leader != "")
+}
+
+// OtherLeader returns the broker that this one follows in a part's shard, or "".
+func (e *Engine) OtherLeader(id geo.CommitLog) string {
+	r, _ := e.replica(e.shardOf(e.directory.Load(), id))
+	if r == nil || r.member == nil || !r.has(id) || r.isLeader() {
+		return ""
+	}
+	return r.member.Status().Leader
 }
 
 // Elected reports whether this broker takes itself for the leader of a part. Unlike Leads, that needs no quorum.

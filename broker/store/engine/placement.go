@@ -8,7 +8,6 @@ import (
 	"hash/crc32"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"geomq/broker/store/shard"
@@ -73,7 +72,7 @@ func (e *Engine) create(ctx context.Context, d *directory, r Request, p Placemen
 			return err
 		}
 	}
-	leader, fence, err := e.locate(ctx, name)
+	leader, fence, err := e.locateOnce(ctx, name)
 	if err != nil {
 		return err
 	}
@@ -208,12 +207,7 @@ func (d *directory) leaderOfQueue(id geo.CommitLog) string {
 
 // shardsByLoad returns the shards with a number of copies, those with fewer parts first, and reports whether all have parts.
 func (d *directory) shardsByLoad(copies int) (names []string, allUsed bool) {
-	parts := map[string]int{}
-	for key, name := range d.info.Metadata {
-		if strings.HasPrefix(key, partPrefix) {
-			parts[name]++
-		}
-	}
+	parts := d.partCounts()
 	for _, s := range d.shards {
 		if copiesOf(s.Name) == copies {
 			names = append(names, s.Name)
@@ -249,7 +243,7 @@ func (e *Engine) awaitLeader(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(ctx, electionWait)
 	defer cancel()
 	return e.retry(ctx, func() error {
-		_, _, err := e.locate(ctx, name)
+		_, _, err := e.locateOnce(ctx, name)
 		return err
 	}, ErrUnavailable)
 }

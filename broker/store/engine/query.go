@@ -13,7 +13,7 @@ import (
 	"geomq/geo/entry"
 )
 
-// Query reads a part at its leader. Zero fields ask for nothing.
+// Query reads a part. Zero fields ask for nothing.
 type Query struct {
 	Part geo.CommitLog
 
@@ -50,7 +50,12 @@ type State struct {
 	// Info has no Edits.
 	shard.Info
 	Extent part.Extent
-	// Leadership has begun at Since, and Now is the time of the State, both by the leader's clock.
+	LeaderState
+}
+
+// LeaderState is what only the leader of a shard knows.
+type LeaderState struct {
+	// Leadership has begun at Since, and Now is the time of the state, both by the leader's clock.
 	Leadership
 	Since, Now time.Time
 	// Followers describes the other copies of the shard.
@@ -90,7 +95,7 @@ func (e *Engine) LedState(id geo.CommitLog) (State, bool) {
 	if t == nil {
 		return State{}, false
 	}
-	result, err := t.answer(&Query{Part: id})
+	result, err := r.answer(&Query{Part: id}, t.leaderState())
 	return result.State, err == nil
 }
 
@@ -99,9 +104,22 @@ func (t *term) read(ctx context.Context, q *Query) (reply, error) {
 	if err := t.confirm(ctx); err != nil {
 		return reply{}, err
 	}
-	result, err := t.answer(q)
+	return t.replica.reply(q, t.leaderState())
+}
+
+func (t *term) leaderState() LeaderState {
+	state := LeaderState{Leadership: t.leadership, Since: t.since, Now: time.Now()}
+	if t.replica.member != nil {
+		state.Followers = t.replica.member.Followers()
+	}
+	return state
+}
+
+// reply is like answer for a call, which is retried.
+func (r *replica) reply(q *Query, leader LeaderState) (reply, error) {
+	result, err := r.answer(q, leader)
 	if errors.Is(err, part.ErrClosed) { // the next attempt finds out whether the part is gone
-		err = errNoLeader(t.replica.name)
+		err = errNoLeader(r.name)
 	}
 	return reply{Result: result}, err
 }
@@ -117,8 +135,7 @@ func (t *term) confirm(ctx context.Context) error {
 }
 
 // answer runs a query on this broker's copy.
-func (t *term) answer(q *Query) (result Result, _ error) {
-	r := t.replica
+func (r *replica) answer(q *Query, leader LeaderState) (result Result, _ error) {
 	info, found := r.Part(q.Part)
 	store, err := r.Read(q.Part)
 	if !found || err != nil {
@@ -131,10 +148,7 @@ func (t *term) answer(q *Query) (result Result, _ error) {
 	if !q.Cursors {
 		info.Cursors = nil
 	}
-	result.State = State{Info: info, Extent: store.Extent(), Leadership: t.leadership, Since: t.since, Now: time.Now()}
-	if r.member != nil {
-		result.Followers = r.member.Followers()
-	}
+	result.State = State{Info: info, Extent: store.Extent(), LeaderState: leader}
 
 	if q.From > 0 {
 		var batch part.Batch

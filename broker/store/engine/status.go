@@ -38,8 +38,14 @@ func (e *Engine) replicas() (open []*replica) {
 }
 
 // logs is like parts without the auxiliary ones.
-func (r *replica) logs(d *directory) []shard.Info {
-	return slices.DeleteFunc(r.parts(d), func(info shard.Info) bool { return IsAuxiliary(info.ID) })
+func (r *replica) logs() (logs []*listedPart) {
+	parts := r.parts()
+	for i := range parts {
+		if !IsAuxiliary(parts[i].ID) {
+			logs = append(logs, &parts[i])
+		}
+	}
+	return logs
 }
 
 // currentTerm returns nil unless this broker leads the shard with a quorum.
@@ -52,9 +58,9 @@ func (r *replica) currentTerm() *term {
 
 // addEnds adds the last offsets of the shard's logs to ends.
 func (r *replica) addEnds(ends map[string]geo.Offset) {
-	for _, info := range r.logs(r.engine.directory.Load()) {
-		if store, err := r.Read(info.ID); err == nil {
-			ends[info.ID.Stream()] = store.Extent().Last
+	for _, p := range r.logs() {
+		if store, err := r.Read(p.ID); err == nil {
+			ends[p.stream] = store.Extent().Last
 		}
 	}
 }
@@ -79,8 +85,9 @@ func (e *Engine) ownInventory() inventory {
 			continue
 		}
 		own.Led = append(own.Led, r.name)
-		for _, info := range r.logs(e.directory.Load()) {
-			if result, err := t.answer(&Query{Part: info.ID}); err == nil {
+		leader := t.leaderState()
+		for _, p := range r.logs() {
+			if result, err := r.answer(&Query{Part: p.ID}, leader); err == nil {
 				own.States = append(own.States, result.State)
 			}
 		}

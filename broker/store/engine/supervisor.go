@@ -59,6 +59,7 @@ type supervisor struct {
 func (e *Engine) startShard(name string, copied bool) {
 	s := &supervisor{engine: e, name: name, copied: copied, attempted: make(chan struct{})}
 	e.shards[name] = s
+	e.sorted = nil
 	e.ballast.resize(len(e.shards), e.cfg.CheckpointBytes)
 	e.tasks.start(s.run)
 }
@@ -175,6 +176,7 @@ func (s *supervisor) forget() {
 	defer e.mu.Unlock()
 	if e.tasks.ctx.Err() == nil {
 		delete(e.shards, s.name)
+		e.sorted = nil
 		e.ballast.resize(len(e.shards), e.cfg.CheckpointBytes)
 		e.startPlacedShards()
 	}
@@ -216,6 +218,9 @@ type replica struct {
 	member *consensus.Member
 	// term is the last one that this broker has led, or nil.
 	term atomic.Pointer[term]
+	// listed is the last result of parts.
+	listed atomic.Pointer[partList]
+	rounds readRounds
 }
 
 // has reports whether the shard has a part that no move has closed.
@@ -229,14 +234,6 @@ func (r *replica) leads(now time.Time) bool {
 		return r.member.Leads(now)
 	}
 	return r.Writer() != nil
-}
-
-// parts lists the shard's parts, without those that a move has closed, or that the directory has in another shard.
-func (r *replica) parts(d *directory) []shard.Info {
-	return slices.DeleteFunc(r.Parts(), func(info shard.Info) bool {
-		name := d.shardOf(info.ID)
-		return info.ID == directoryID || info.Move.Closed || (name != "" && name != r.name)
-	})
 }
 
 // follow starts a term for each Writer, passes the placement to the member, and takes the directory from the control shard.

@@ -184,10 +184,10 @@ func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.Comm
 	e := t.replica.engine
 	var changed []publish.Part
 	current := map[geo.CommitLog]bool{}
-	for _, info := range t.replica.parts(e.directory.Load()) {
+	for _, info := range t.replica.parts() {
 		current[info.ID] = true
 		if served, isKnown := known[info.ID]; reload || !isKnown || !maps.Equal(served.metadata, info.Metadata) {
-			p := e.cfg.Producers.Part(info)
+			p := e.cfg.Producers.Part(info.Info)
 			p.ID = info.ID
 			known[info.ID] = servedPart{metadata: info.Metadata, topics: p.Topics}
 			changed = append(changed, p)

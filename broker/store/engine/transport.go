@@ -80,7 +80,7 @@ func (t *transport) send(broker, lane string, data []byte) bool {
 
 // prefixTo returns what precedes the lane in the subjects of this broker's messages to another one.
 func (t *transport) prefixTo(broker string) string {
-	return fmt.Sprintf("%s%x.%x.", subjectPrefix, broker, t.broker)
+	return subjectPrefix + hex.EncodeToString([]byte(broker)) + "." + hex.EncodeToString([]byte(t.broker)) + "."
 }
 
 // stayConnected calls serve with a new connection whenever it has returned, until ctx is cancelled.

@@ -217,7 +217,7 @@ func (c *CatchUp) Install() error {
 	s.termEnds = c.snapshot.TermEnds
 	s.members = c.snapshot.Members
 	s.nextPart = c.snapshot.NextPart
-	s.mu.Unlock()
 	s.changed.Notify()
+	s.mu.Unlock()
 	return s.Checkpoint()
 }

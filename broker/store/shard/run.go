@@ -5,6 +5,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"geomq/internal/sys"
 )
 
 // TickInterval is the time between two calls of Driver.Tick.
@@ -43,14 +45,15 @@ func (s *Shard) Run(ctx context.Context, d Driver) error {
 }
 
 func (s *Shard) runLoop(ctx context.Context, d Driver) error {
-	ticker := time.NewTicker(TickInterval)
-	defer ticker.Stop()
+	tick := time.NewTimer(sys.UntilTick(TickInterval)) // all shards share their wakeups, and the writes of their heartbeats
+	defer tick.Stop()
 	for {
 		if err := d.Process(); err != nil {
 			return err
 		}
 		select {
-		case <-ticker.C:
+		case <-tick.C:
+			tick.Reset(sys.UntilTick(TickInterval))
 			d.Tick(time.Now())
 		case <-s.wake:
 		case <-ctx.Done():
