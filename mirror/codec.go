@@ -59,6 +59,8 @@ func Encode(dst []byte, m Message) []byte {
 		dst = appendNumbers(dst, uint64(m.Session))
 	case *Bye:
 		dst = append(appendNumbers(dst, uint64(m.Session)), m.Cause...)
+	case *wake:
+		dst = appendNumbers(dst, uint64(m.session))
 	case *resize:
 		dst = appendNumbers(dst, uint64(m.session), m.credit, uint64(m.frame))
 	case *receipt:
@@ -128,8 +130,10 @@ func Decode(data []byte) (Message, error) {
 		m = decodeFrame(body)
 	case KindSeal:
 		m = decodeSeal(body)
-	case KindBeat:
-		m = decodeBeat(body)
+	case KindBeat, kindRestingBeat:
+		m = decodeBeat(body, kind == kindRestingBeat)
+	case kindWake:
+		m = decodeWake(body)
 	case KindCredit:
 		m = decodeCredit(body)
 	case KindBye:
@@ -197,11 +201,11 @@ func decodeSeal(b []byte) Message {
 	return m
 }
 
-func decodeBeat(b []byte) Message {
+func decodeBeat(b []byte, resting bool) Message {
 	if len(b) != 8*8 {
 		return nil
 	}
-	return &Beat{Session: Session(number(b, 0)), Frames: number(b, 1), Sealed: geo.Block(number(b, 2)), Head: Head{
+	return &Beat{Session: Session(number(b, 0)), Frames: number(b, 1), Sealed: geo.Block(number(b, 2)), Resting: resting, Head: Head{
 		First: geo.Offset(number(b, 3)), Last: geo.Offset(number(b, 4)), Time: int64(number(b, 5)),
 		Bytes: number(b, 6), Entries: number(b, 7),
 	}}
@@ -219,6 +223,13 @@ func decodeStreamEnd(b []byte) Message {
 		return nil
 	}
 	return &StreamEnd{Session: Session(number(b, 0))}
+}
+
+func decodeWake(b []byte) Message {
+	if len(b) != 8 {
+		return nil
+	}
+	return &wake{Session(number(b, 0))}
 }
 
 func decodeBye(b []byte) Message {

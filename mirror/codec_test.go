@@ -80,7 +80,7 @@ func drawMessage(t *rapid.T) Message {
 	case KindStreamEnd:
 		return &StreamEnd{Session: session}
 	case KindBeat:
-		return &Beat{Session: session, Frames: number.Draw(t, "frames"), Sealed: geo.Block(number.Draw(t, "sealed")), Head: head}
+		return &Beat{Session: session, Frames: number.Draw(t, "frames"), Sealed: geo.Block(number.Draw(t, "sealed")), Head: head, Resting: rapid.Bool().Draw(t, "resting")}
 	case KindCredit:
 		return &Credit{Session: session, Granted: number.Draw(t, "granted"), Applied: offset("applied")}
 	default:
@@ -119,6 +119,7 @@ func samples() []Message {
 		&SealNote{Session: 7, From: 2, Seal: geo.Seal{Block: 3, Digest: digest, Absent: []geo.Offset{3073}}},
 		&Hole{Session: 7, Number: 2, First: 11, Last: 20, Why: WhyDeletion},
 		&DeletionNote{Session: 7, Number: 3, Deletion: sampleDeletion(1, 11, 12)},
+		&Beat{Session: 7, Resting: true}, &wake{session: 7},
 		&Beat{Session: 7, Head: Head{First: 1, Last: 2, Time: 3, Bytes: 4, Entries: 5}},
 		&Credit{Session: 7, Granted: 1, Applied: 2},
 		&Bye{Session: 7, Cause: CauseDone},

@@ -23,7 +23,7 @@
 //   - A seal is stored in a replica only after the block was verified against it.
 //
 // Entries that the origin's retention removed before they were replicated are not recovered, and a Head may be up to
-// one heartbeat old.
+// one heartbeat old. An idle link may rest, which makes its heartbeats up to ten times less frequent (rest.go).
 //
 // # Messages
 //
@@ -45,6 +45,8 @@
 //	12  resize     sink    a new frame size                               29
 //	13  receipt    sink    how much has arrived                           21
 //	14  relayed    sink    the end of a replica that pulls from the sink  23 + region
+//	15  Beat       source  the same as 6, while the link rests            69
+//	16  wake       sink    the link must stop resting                     13
 //
 // Frames, holes and deletions share one sequence, and a Beat carries their count, so the loss of even the last one is
 // detected. Credit is cumulative, so the next message replaces a lost one. Both sides must support the same protocol

@@ -9,6 +9,9 @@ const (
 	kindResize Kind = KindStreamEnd + 1 + iota
 	kindReceipt
 	kindRelayed
+	// rest.go has the next two.
+	kindRestingBeat
+	kindWake
 )
 
 // resize replaces Hello.Credit and Hello.Frame for the rest of the session. It revokes no credit.

@@ -50,7 +50,10 @@ type LinkConfig struct {
 	Frame     int    // uncompressed bytes per frame
 	Codec     Codec
 	Heartbeat time.Duration
-	Logger    *slog.Logger
+	// Stretch, if not nil, returns how many times less frequent the heartbeats from the origin may become while the log is idle. That
+	// requires calls of QueryEnds, at least once per heartbeat. The node has many links if it exceeds 1, so holders also get more time to answer.
+	Stretch func() int
+	Logger  *slog.Logger
 	// Flushed indicates that the replica syncs entries to disk before it reports them as applied.
 	Flushed bool
 	// Confirm, if not nil, returns the replica's current role. A change starts a new session.
@@ -92,17 +95,21 @@ type Link struct {
 	ends          endHistory // recent end offsets of the log's origin
 	highestEnd    endSample  // see LinkStatus.End
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
+	confirmedAt   time.Time  // when a query has last confirmed the Head of the resting session; zero if none has
 
 	retuned sys.Notifier                   // notified when the session must restart with new settings
 	outbox  atomic.Pointer[positionOutbox] // of the current session
 
 	originReady sys.Signal // signals that the origin has finished recovery
+	endRest     sys.Signal
 }
 
 // NewLink returns a Link that is ready to Run. The heartbeat is clamped to between 50 ms and 30 s.
 func NewLink(cfg LinkConfig) *Link {
 	cfg.Heartbeat = min(max(cfg.Heartbeat, minHeartbeat), maxHeartbeat)
-	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), accounts: map[*RateLimiter]*limiterAccount{}, originReady: sys.NewSignal()}
+	l := &Link{cfg: cfg, attempts: make(map[geo.Region]*attempts), accounts: map[*RateLimiter]*limiterAccount{}}
+	l.originReady = sys.NewSignal()
+	l.endRest = sys.NewSignal()
 	l.SetHolders(cfg.Holders, cfg.NoOrigin)
 	l.tuning = Tuning{Credit: cfg.Credit, Frame: cfg.Frame, Codec: cfg.Codec}
 	l.status = LinkStatus{Log: cfg.Log, From: cfg.Holders[0], Origin: !cfg.NoOrigin, To: cfg.To, State: StateConnecting, Since: time.Now(), Codec: cfg.Codec, Credit: cfg.Credit}
@@ -124,6 +131,13 @@ func (l *Link) Run(ctx context.Context) error {
 	defer l.setState(StateClosed, "", "")
 	newLinkRun(l).loop(ctx)
 	return nil
+}
+
+func (l *Link) stretch() int {
+	if l.cfg.Stretch == nil {
+		return 1
+	}
+	return l.cfg.Stretch()
 }
 
 func (l *Link) confirmRole() ConfirmRole {
@@ -160,12 +174,16 @@ func (l *Link) session(ctx context.Context, path *path, stood func(ReplicaState)
 	account := l.accountAt(limiter)
 	_, allowance := limiter.status(account)
 	timeout := attempts.timeout(peerTimeout(l.cfg.Heartbeat)) + wan.HandshakeRoundTrips*wan.MaxLatency(l.cfg.Dialer, path.holder)
+	timeout += time.Duration(l.stretch()-1) * holders.Grace
 	s := &sinkSession{link: l, log: path.log, replica: replica, open: path.open, attempt: attempt, retuned: retuned, machine: NewSink(SinkConfig{
 		Session: Session(rand.Uint64()), Log: l.cfg.Log, To: l.cfg.To, MaxEntry: l.cfg.MaxEntry, Credit: tuning.Credit,
 		Frame: tuning.Frame, Codecs: []string{tuning.Codec.String()}, Heartbeat: l.cfg.Heartbeat,
-		Answer: timeout, Pace: &attempts.pace, RoundTrip: l.Status().RoundTrip, Allowance: allowance,
+		Answer: timeout, Pace: &attempts.pace, RoundTrip: l.BriefStatus().RoundTrip, Allowance: allowance,
 		Flushed: l.cfg.Flushed, Confirm: l.confirmRole(), adaptive: tuning.Adaptive && tuning.Codec == Zstd,
 	})}
+	if stretch := l.stretch(); stretch > 1 && l.BriefStatus().Origin && s.machine.cfg.Confirm == ConfirmLazily {
+		s.machine.cfg.Stretch = stretch
+	}
 	s.pool = tuning.Bank
 	s.holder = path.holder
 	s.throttle = throttle{limiter: limiter, account: account, allowance: allowance}

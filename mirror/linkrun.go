@@ -54,6 +54,7 @@ type linkRun struct {
 	stop       context.CancelFunc // ends the current session
 	leaving    holders.Reason
 	streaming  bool
+	resting    bool // as of the last call of progress
 	backoff    sys.Backoff
 	lastLogged string // holder and cause that were logged last
 	haltReason End    // the reason for the halt, if halted
@@ -70,6 +71,7 @@ func newLinkRun(l *Link) *linkRun {
 		unanswered: make(map[geo.Region]int), backoff: sys.Backoff{Min: minBackoff, Max: maxBackoff}, before: l.stats.switches.Load(),
 		chooser: holders.New(holders.Config{
 			Holders: l.holders, NoOrigin: l.noOrigin, NoQueries: l.cfg.Asker == nil, IdleTimeout: peerTimeout(l.cfg.Heartbeat),
+			ExtraGrace: time.Duration(l.stretch()-1) * holders.Grace,
 		}),
 	}
 }
@@ -85,7 +87,7 @@ func (r *linkRun) loop(ctx context.Context) {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for !r.done() {
-		timer.Reset(r.chooser.Next(r.now()) - r.now())
+		timer.Reset(r.untilTick())
 		select {
 		case <-ctx.Done():
 			return
@@ -100,6 +102,14 @@ func (r *linkRun) loop(ctx context.Context) {
 			r.step(ctx, holders.Tick{})
 		}
 	}
+}
+
+// untilTick returns the time until the Chooser's next Tick. It may notice the end of a rest late, but the session has its own timeout.
+func (r *linkRun) untilTick() time.Duration {
+	if r.path != nil && r.resting {
+		return untilTick(r.link.cfg.Heartbeat, maxStretch)
+	}
+	return r.chooser.Next(r.now()) - r.now()
 }
 
 // done reports whether the replica has reached LinkConfig.Until.
@@ -174,10 +184,15 @@ func (r *linkRun) progress() holders.Progress {
 	defer l.mu.Unlock()
 	lag, _ := l.ends.lag(l.status.Applied, time.Now())
 	waitsLocally := l.meter.flow.Unpaid+l.meter.flow.Full > maxLocalWait
+	lastSeen := time.Duration(r.path.lastSeen.Load())
+	r.resting = l.status.Resting
+	if r.resting {
+		lastSeen = r.now()
+	}
 	return holders.Progress{
 		Lagging:   r.remoteOrigin && lag >= slowLag && !waitsLocally,
 		Streaming: l.status.State == StateStreaming, Applied: l.status.Applied, Head: l.status.Head.Last,
-		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, LastSeen: time.Duration(r.path.lastSeen.Load()),
+		Arrived: l.stats.frames.Load() + r.path.parts.Load(), Busy: l.status.Used+l.status.Unpaid > 0, LastSeen: lastSeen,
 	}
 }
 
@@ -208,6 +223,7 @@ func (r *linkRun) open(ctx context.Context, holder geo.Region) {
 	r.stop = stop
 	r.opened = time.Now()
 	r.leaving = ""
+	r.resting = false
 	r.group.Go(func() {
 		defer stop()
 		r.ended <- l.session(session, path, func(initial ReplicaState) { r.reportState(session, initial) }, admitted)
@@ -329,5 +345,5 @@ func (l *Link) queryTimeout(unanswered int) time.Duration {
 	if unanswered%rareLongAttemptEvery == rareLongAttemptEvery-1 {
 		return full
 	}
-	return min(handshakeTimeout, full)
+	return min(time.Duration(l.stretch())*handshakeTimeout, full)
 }

@@ -102,7 +102,7 @@ func TestSourceExplainsEverySkippedOffset(t *testing.T) {
 				case End:
 					cause = a.Cause
 				case Look:
-					take(s.Step(Headed{extent, l.deletions[min(int(a.After), len(l.deletions)):]}))
+					take(s.Step(Headed{Extent: extent, Deletions: l.deletions[min(int(a.After), len(l.deletions)):]}))
 				case Send:
 					switch m := a.Message.(type) {
 					case *Frame:

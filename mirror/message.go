@@ -40,7 +40,7 @@ var kindNames = map[Kind]string{
 	KindHello: "hello", KindWelcome: "welcome", KindRefusal: "refusal", KindFrame: "frame",
 	KindSeal: "seal", KindBeat: "beat", KindCredit: "credit", KindBye: "bye",
 	KindHole: "hole", KindDeletion: "deletion", KindStreamEnd: "stream end",
-	kindResize: "resize", kindReceipt: "receipt", kindRelayed: "relayed position",
+	kindResize: "resize", kindReceipt: "receipt", kindRelayed: "relayed position", kindRestingBeat: "resting beat", kindWake: "wake",
 }
 
 func (k Kind) String() string { return kindNames[k] }
@@ -92,6 +92,8 @@ type Hello struct {
 	Prompt bool `json:"prompt,omitempty"`
 	// Heartbeat is the heartbeat interval of both sides.
 	Heartbeat time.Duration `json:"heartbeat"`
+	// Stretch, if above 1, lets the source make the heartbeats that many times less frequent while the log is idle.
+	Stretch int `json:"stretch,omitempty"`
 	// Flushed indicates that the replica's entries are synced to disk before a Credit reports them.
 	Flushed bool `json:"flushed,omitempty"`
 	// Standby indicates that the replica is not the one from which its region serves the log, so it confirms nothing.
@@ -229,6 +231,16 @@ type Beat struct {
 	Frames uint64
 	Sealed geo.Block
 	Head   Head
+	// Resting is set while the link rests. Such a Beat has a kind of its own.
+	Resting bool
+}
+
+// Kind implements Message.
+func (b *Beat) Kind() Kind {
+	if b.Resting {
+		return kindRestingBeat
+	}
+	return KindBeat
 }
 
 // Credit is the sink's heartbeat. It also grants credit for more frames.
@@ -256,7 +268,6 @@ func (*Welcome) Kind() Kind      { return KindWelcome }
 func (*Refusal) Kind() Kind      { return KindRefusal }
 func (*Frame) Kind() Kind        { return KindFrame }
 func (*SealNote) Kind() Kind     { return KindSeal }
-func (*Beat) Kind() Kind         { return KindBeat }
 func (*Credit) Kind() Kind       { return KindCredit }
 func (*Bye) Kind() Kind          { return KindBye }
 func (*Hole) Kind() Kind         { return KindHole }

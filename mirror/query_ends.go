@@ -123,6 +123,7 @@ func queryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) err
 		return fmt.Errorf("query %s for last offsets: %w: %d bytes from region %q", to, ErrMessage, len(answer), s.Region)
 	}
 	for i, ended := range s.Ends[:min(len(s.Ends), len(links))] {
+		links[i].checkRest(to, ended, asked)
 		if ended != nil {
 			sample := endSample{asked.Add(-max(0, ended.Ago)), ended.Last}
 			links[i].ended(sample)

@@ -225,7 +225,7 @@ func (p *sourcePlayer) play(line words) []Action {
 	case "packed":
 		return p.machine.Step(Packed{line.frame(1)})
 	case "headed":
-		return p.machine.Step(Headed{line.extent(), deletions(line.Text("deleted", ""))})
+		return p.machine.Step(Headed{Extent: line.extent(), Deletions: deletions(line.Text("deleted", ""))})
 	case "batches":
 		return p.machine.Step(BatchesRead{script.Number(line.At(1))})
 	case "sealed":

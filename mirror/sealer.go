@@ -25,6 +25,8 @@ type Sealer struct {
 	ID     geo.CommitLog
 	Log    OriginLog
 	Logger *slog.Logger // names the log
+	// Stretch, if not nil, returns how many times less often a log that does not grow may be checked.
+	Stretch func() int
 
 	trimmed geo.Block // first block that may still have a seal; used only by Run
 
@@ -39,12 +41,19 @@ func (s *Sealer) Run(ctx context.Context) error {
 	defer s.setProblem(nil)
 	settled := false
 	for {
+		var written <-chan struct{}
+		if notifier, ok := s.Log.(WriteNotifier); ok && s.Stretch != nil {
+			written = notifier.Written()
+		}
 		err := s.round(ctx, !settled)
 		if ctx.Err() != nil {
 			return nil
 		}
 		settled = settled || err == nil
 		s.setProblem(err)
+		if err == nil && written != nil {
+			s.awaitWrite(ctx, written)
+		}
 		for range maxSealIntervals {
 			if !sys.Sleep(ctx, untilHeartbeat(sealInterval)) {
 				return nil
@@ -53,6 +62,15 @@ func (s *Sealer) Run(ctx context.Context) error {
 				break
 			}
 		}
+	}
+}
+
+// awaitWrite waits for up to the ticks that the sealer of an idle log may leave out.
+func (s *Sealer) awaitWrite(ctx context.Context, written <-chan struct{}) {
+	select {
+	case <-written:
+	case <-time.After(time.Duration(sys.SkippedTicks(s.Stretch())) * sealInterval):
+	case <-ctx.Done():
 	}
 }
 

@@ -20,6 +20,8 @@ type SinkConfig struct {
 	Frame     int    // requested uncompressed bytes per frame
 	Codecs    []string
 	Heartbeat time.Duration
+	// Stretch is sent in the Hello.
+	Stretch int
 	// Pace is the bandwidth estimate to which Credit and Frame are adapted. If it is nil, they are fixed.
 	Pace *pace
 	// RoundTrip is the round-trip time of the path, if known.
@@ -77,6 +79,7 @@ type Sink struct {
 	seals   []geo.Seal // ascending, for blocks that are not fully applied
 	noted   geo.Block  // first block that no SealNote has covered
 
+	rest    rest
 	missing *geo.Range // the range that the source reported as missing
 }
 
@@ -124,6 +127,8 @@ func (s *Sink) Step(ev Event) []Action {
 		}
 	case Tick:
 		return s.tick(ev.Now)
+	case restEnded:
+		return s.endRest()
 	case Renewed:
 		return s.restart(fmt.Sprintf("the replica has adopted the epochs %s from %s", s.initial.Epochs.Describe(), s.holder))
 	case Allowed:
@@ -191,6 +196,11 @@ func (s *Sink) receive(m Message) []Action {
 
 // stream handles a message that is only valid after the Welcome.
 func (s *Sink) stream(m Message) []Action {
+	if m.Kind() == kindRestingBeat && s.cfg.Stretch > 1 {
+		s.rest.resting = true
+	} else {
+		s.rest.end()
+	}
 	switch m := m.(type) {
 	case *Frame:
 		return s.frame(m)
@@ -220,8 +230,13 @@ func (s *Sink) tick(now time.Duration) []Action {
 	if s.state == sinkConnecting && now >= s.cfg.Answer {
 		return s.end(CauseSilent, fmt.Sprintf("no answer within %s", now.Round(time.Millisecond)))
 	}
+	if s.rest.woken {
+		s.rest.woken = false
+		s.lastSeen = now
+	}
 	// A lost heartbeat is retransmitted about two round trips later.
-	if s.state != sinkConnecting && now-s.lastSeen > peerTimeout(s.cfg.Heartbeat)+2*s.cfg.RoundTrip {
+	timeout := peerTimeout(s.cfg.Heartbeat*time.Duration(s.Stretch())) + 2*s.cfg.RoundTrip
+	if s.state != sinkConnecting && now-s.lastSeen > timeout {
 		return s.end(CauseSilent, fmt.Sprintf("nothing received for %s", (now-s.lastSeen).Round(time.Millisecond)))
 	}
 	if s.state == sinkStreaming && s.cfg.Pace != nil {

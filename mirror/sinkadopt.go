@@ -33,8 +33,6 @@ func (s *sinkSession) adopt(ctx context.Context, a Adopt) *Failed {
 	s.welcome = max(time.Since(s.start), 1)
 	s.link.stats.sessions.Add(1)
 	s.link.setState(StateStreaming, "", "")
-	s.group.Go(func() { s.check(ctx) })
-	s.group.Go(func() { s.trimAll(ctx) })
 	s.group.Go(func() {
 		defer appender.Close()
 		s.applyAll(ctx, appender, last)

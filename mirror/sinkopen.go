@@ -12,7 +12,7 @@ func (s *Sink) start(initial ReplicaState) []Action {
 	hello := &Hello{
 		Session: s.cfg.Session, MinVersion: Version, MaxVersion: Version,
 		Log: s.cfg.Log.Stream(), To: s.cfg.To, Credit: s.first, Frame: s.size,
-		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Unsealed: initial.Unsealed, MaxEntry: s.cfg.MaxEntry,
+		Codecs: offered(s.cfg.Codecs), Heartbeat: s.cfg.Heartbeat, Stretch: s.cfg.Stretch, Unsealed: initial.Unsealed, MaxEntry: s.cfg.MaxEntry,
 		Deletions: initial.Deletions, DeletionSum: initial.DeletionSum, SkipsExpired: true, Flushed: s.cfg.Flushed, Standby: s.cfg.Confirm == ConfirmStandby,
 		Chunks: s.cfg.adaptive, Prompt: s.cfg.adaptive && s.cfg.Confirm == ConfirmPromptly,
 	}

@@ -26,7 +26,7 @@ type sinkSession struct {
 	machine *Sink
 	replica Replica
 	open    func(ctx context.Context, hello []byte) (Conn, error) // dials the holder
-	attempt *attempt                                              // released when the Welcome arrives
+	attempt *attempt                                              // released when the Welcome has been handled
 	conn    Conn
 	holder  geo.Region
 	outbox  *positionOutbox
@@ -53,6 +53,8 @@ type sinkSession struct {
 	borrowed uint64      // credit borrowed from the pool
 	end      *End
 	group    sync.WaitGroup
+	// These stages start with their first work, which an idle link may never have.
+	startChecks, startTrims func()
 }
 
 // run is the only goroutine that touches the machine.
@@ -65,6 +67,8 @@ func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 	s.advanced = sys.NewSignal()
 	s.work, s.checks = newQueue[Action](), newQueue[geo.Seal]()
 	s.trims = make(chan geo.Offset, 1)
+	s.startChecks = sync.OnceFunc(func() { s.group.Go(func() { s.check(ctx) }) })
+	s.startTrims = sync.OnceFunc(func() { s.group.Go(func() { s.trimAll(ctx) }) })
 	defer s.work.close()
 	defer s.checks.close()
 	s.applied.begin(initial.Last)
@@ -84,7 +88,11 @@ func (s *sinkSession) run(ctx context.Context, initial ReplicaState) End {
 	s.throttle.due = time.NewTimer(maxLimiterPoll)
 	defer s.throttle.due.Stop()
 	for s.end == nil {
+		stretch := s.machine.Stretch()
 		s.step(ctx, s.next(ctx, tick, answer.C))
+		if s.machine.Stretch() < stretch {
+			tick.Reset(untilHeartbeat(s.link.cfg.Heartbeat))
+		}
 		s.updateThrottle(ctx)
 		s.updateCredit(ctx)
 		s.publish()
@@ -114,8 +122,10 @@ func (s *sinkSession) next(ctx context.Context, tick *time.Timer, answer <-chan 
 		return s.outbox.take()
 	case f := <-s.failures:
 		return f
+	case <-s.link.endRest:
+		return restEnded{}
 	case <-tick.C:
-		tick.Reset(untilHeartbeat(s.link.cfg.Heartbeat))
+		tick.Reset(untilTick(s.link.cfg.Heartbeat, s.machine.Stretch()))
 		s.releaseIfIdle()
 		tuning, _ := s.link.tuned()
 		otherLimiter := limiterFor(s.link.cfg.Dialer, s.holder, tuning.Purse) != s.throttle.limiter
@@ -137,10 +147,7 @@ func (s *sinkSession) arrived(r received) Event {
 	ev := r.event()
 	if received, ok := ev.(Received); ok {
 		switch received.Message.(type) {
-		case *Welcome:
-			s.attempt.end(true)
-			s.headAt = time.Now()
-		case *Beat:
+		case *Welcome, *Beat:
 			s.headAt = time.Now()
 		}
 	}
@@ -162,8 +169,10 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 	case Send:
 		return s.send(ctx, a.Message)
 	case Adopt:
+		defer s.attempt.end(true) // creating the replica is most of the work
 		return s.adopt(ctx, a)
 	case Renew:
+		s.attempt.end(true)
 		if failed := s.renew(ctx, a); failed != nil {
 			return failed
 		}
@@ -179,8 +188,10 @@ func (s *sinkSession) do(ctx context.Context, action Action) *Failed {
 	case Leave, Delete, ReleaseWindow:
 		s.work.put(a)
 	case Check:
+		s.startChecks()
 		s.checks.put(a.Seal)
 	case Trim:
+		s.startTrims()
 		select {
 		case <-s.trims: // superseded by the newer one
 		default:
@@ -273,6 +284,7 @@ func (s *sinkSession) publish() {
 	if l.status.Origin && s.headAt.After(l.lastHeartbeat.at) {
 		l.lastHeartbeat.update(head, s.headAt, s.start, l.cfg.Heartbeat)
 	}
+	l.status.Resting = s.machine.rest.resting
 	l.status.HeadAt = s.headAt
 	l.status.Head = head
 	l.status.Fresh = fresh

@@ -48,6 +48,10 @@ type Source struct {
 	noted   geo.Block // first block that no SealNote has covered
 	seeking bool
 
+	applied   geo.Offset // by the sink
+	idleBeats int
+	rest      rest
+
 	stall   stallDetector
 	missing *geo.Range // the missing offsets, if they are the reason for refusing
 }
@@ -78,13 +82,17 @@ func (s *Source) Step(ev Event) []Action {
 		return s.open(ev.Hello, ev.Held)
 	case Received:
 		return s.receive(ev.Message)
+	case restEnded:
+		s.endRest()
 	case Packed:
+		s.endRest()
 		if ev.Frame == nil {
 			return []Action{Send{&StreamEnd{Session: s.hello.Session}}}
 		}
 		s.pending = ev.Frame
 		return s.flush(nil)
 	case Headed:
+		s.updateRest(&ev)
 		return s.headed(ev.Extent, ev.Deletions)
 	case Sealed:
 		return s.sealed(ev.Seals)
@@ -119,12 +127,16 @@ func (s *Source) receive(m Message) []Action {
 		if m.Applied > s.sent {
 			return s.refuse(nil, CauseConflict, fmt.Sprintf("%s reports offset %d, but was only sent up to %d", s.hello.To, m.Applied, s.sent))
 		}
+		s.applied = m.Applied
 		s.granted = max(s.granted, m.Granted)
 		return s.flush(nil)
 	case *resize:
 		s.credit = m.credit
 		return s.flush(nil)
 	case *receipt:
+		return nil
+	case *wake:
+		s.endRest()
 		return nil
 	case *relayed:
 		if m.last > s.sent {
@@ -140,7 +152,13 @@ func (s *Source) tick(now time.Duration) []Action {
 	if s.state != sourceStreaming {
 		return nil
 	}
-	if now-s.lastSeen > peerTimeout(s.Heartbeat())+s.Heartbeat() {
+	if s.rest.woken {
+		s.rest.woken = false
+		s.lastSeen = now
+		s.completeAt = now
+	}
+	heartbeat := s.Heartbeat() * time.Duration(s.Stretch())
+	if now-s.lastSeen > peerTimeout(heartbeat)+heartbeat {
 		return s.refuse(nil, CauseSilent, fmt.Sprintf("nothing received from %s for %s", s.hello.To, (now-s.lastSeen).Round(time.Millisecond)))
 	}
 	if s.looking {
@@ -178,7 +196,7 @@ func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	head := HeadOf(extent)
 	head.Last = max(head.Last, s.sent) // the log grew while the Look was in flight
 	s.gapChecked, s.checkingGap = s.checkingGap, false
-	actions := []Action{Send{&Beat{Session: s.hello.Session, Frames: s.number, Sealed: s.noted, Head: head}}}
+	actions := []Action{Send{&Beat{Session: s.hello.Session, Frames: s.number, Sealed: s.noted, Head: head, Resting: s.rest.resting}}}
 	actions = s.flush(actions)
 	actions = s.announce(actions)
 	actions = s.checkStall(actions)

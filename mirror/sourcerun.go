@@ -17,13 +17,15 @@ const closeTimeout = 250 * time.Millisecond
 
 // sourceSession drives one Source.
 type sourceSession struct {
-	machine  *Source
-	conn     Conn
-	held     HeldLog
-	proof    ProveConfig // how held is read
-	front    Reader      // opened by readFront, or nil
-	log      *slog.Logger
-	progress func(Progress) // may be nil
+	machine *Source
+	conn    Conn
+	held    HeldLog
+	proof   ProveConfig // how held is read
+	front   Reader      // opened by readFront, or nil
+	log     *slog.Logger
+	sources *Sources
+	// reconfigured is closed when the session must consult Sources.Denies and Sources.Watches again.
+	reconfigured <-chan struct{}
 
 	start  time.Time
 	in     chan received
@@ -69,6 +71,7 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 	tick := time.NewTimer(s.machine.Heartbeat())
 	defer tick.Stop()
 	for !s.ended {
+		stretch := s.machine.Stretch()
 		var frames chan *Frame
 		if s.machine.Wants() {
 			frames = s.frames
@@ -83,11 +86,25 @@ func (s *sourceSession) run(ctx context.Context, opened Opened) {
 			s.step(ctx, Packed{f})
 		case ev := <-s.events:
 			s.step(ctx, ev)
+		case <-s.reconfigured:
+			s.step(ctx, s.reconfigure())
 		case <-tick.C:
-			tick.Reset(untilHeartbeat(s.machine.Heartbeat()))
+			tick.Reset(untilTick(s.machine.Heartbeat(), stretch))
 			s.step(ctx, Tick{time.Since(s.start)})
 		}
+		if s.machine.Stretch() < stretch {
+			tick.Reset(untilHeartbeat(s.machine.Heartbeat()))
+		}
 	}
+}
+
+// reconfigure ends the session if its sink may no longer replicate the log. The sink's next session is refused with the reason.
+func (s *sourceSession) reconfigure() Event {
+	s.reconfigured = s.sources.Reconfigured()
+	if s.sources.Denies != nil && s.sources.Denies(s.proof.Log, s.machine.hello.To) != "" {
+		return Failed{CauseDone, "the log's regions have changed"}
+	}
+	return restEnded{}
 }
 
 // receive passes a message of the sink to the machine, and acts on it once the machine has accepted it.
@@ -111,9 +128,9 @@ func (s *sourceSession) receive(ctx context.Context, ev Event) {
 }
 
 func (s *sourceSession) reportProgress(p Progress) {
-	if s.progress != nil && !s.machine.hello.Standby {
+	if s.sources.Progress != nil && !s.machine.hello.Standby {
 		p.Log = s.proof.Log
-		s.progress(p)
+		s.sources.Progress(p)
 	}
 }
 
@@ -221,7 +238,8 @@ func (s *sourceSession) look(ctx context.Context, look Look) Event {
 	if err != nil {
 		return Failed{CauseLocal, fmt.Sprintf("the holder's broker did not return the deletions: %v", err)}
 	}
-	return Headed{extent, deletions}
+	watched := s.sources.Watches != nil && s.sources.Watches(s.proof.Log)
+	return Headed{Extent: extent, Deletions: deletions, MayRest: !watched}
 }
 
 func (s *sourceSession) report(ctx context.Context, ev Event) {

@@ -29,7 +29,7 @@ type Sources struct {
 	// Denies returns the reason why a region, or one of its nodes, may not replicate a log, with advice, or "" if it
 	// may. If Denies is nil, all may.
 	Denies func(log geo.CommitLog, to geo.Region) string
-	// Reconfigured, if not nil, returns a channel that is closed when the result of Denies may have changed.
+	// Reconfigured, if not nil, returns a channel that is closed when the results of Denies and Watches may have changed.
 	Reconfigured func() <-chan struct{}
 	// Strange authenticates the peer. It returns the reason why conn cannot belong to the region that it claims, or ""
 	// if it may. If Strange is nil, every claim is accepted.
@@ -45,7 +45,9 @@ type Sources struct {
 	// Progress, if not nil, receives the position of each replica whenever its sink reports it, and at least once per
 	// heartbeat. It must not block.
 	Progress func(Progress)
-	Log      *slog.Logger
+	// Watches, if not nil, reports whether Progress needs each heartbeat of a log's links, which then never rest.
+	Watches func(geo.CommitLog) bool
+	Log     *slog.Logger
 
 	sessions sync.Map // *sourceSession by sessionKey
 }
@@ -77,7 +79,7 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 		s.Log.Warn("refused to open a link: its first message is not a hello", "cause", CauseDamaged, "error", err)
 		return
 	}
-	session := &sourceSession{machine: NewSource(), conn: conn, progress: s.Progress, log: s.Log.With("log", h.Log, "to", h.To)}
+	session := &sourceSession{machine: NewSource(), conn: conn, sources: s, log: s.Log.With("log", h.Log, "to", h.To)}
 	session.packing.chunks.linger = func() bool { return !h.Prompt && session.packing.sendsChunks() }
 	defer session.wait()
 	s.sessions.Store(sessionKey{h.Log, h.To}, session)
@@ -90,8 +92,8 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 			return
 		}
 	}
-	if s.Denies != nil && s.Reconfigured != nil {
-		go s.cancelWhenDenied(ctx, cancel, h, s.Reconfigured())
+	if s.Reconfigured != nil {
+		session.reconfigured = s.Reconfigured()
 	}
 	held, err := s.held(ctx, h, session)
 	if err != nil {
@@ -101,27 +103,6 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 		held.Extent = session.readFront(ctx, held.Extent)
 	}
 	session.run(ctx, Opened{Hello: h, Held: held})
-}
-
-// cancelWhenDenied ends a session once its sink may no longer replicate the log. The sink's next session is refused
-// with the reason.
-func (s *Sources) cancelWhenDenied(ctx context.Context, cancel func(), h *Hello, changed <-chan struct{}) {
-	id, err := geo.ParseCommitLog(h.Log)
-	if err != nil {
-		return
-	}
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-changed:
-		}
-		changed = s.Reconfigured()
-		if s.Denies(id, h.To) != "" {
-			cancel()
-			return
-		}
-	}
 }
 
 // held returns the local state of the log, including the digest by which sink and source check that they have not

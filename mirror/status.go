@@ -56,6 +56,8 @@ type LinkStatus struct {
 	Head   Head
 	HeadAt time.Time
 	Fresh  bool
+	// Resting is set while the link is idle, and exchanges fewer heartbeats. Queries keep Head fresh meanwhile.
+	Resting bool
 	// Skipped are the offsets between the log's epochs, which have no entries.
 	Skipped geo.Ranges
 	// Heard is the last heartbeat of the log's origin, regardless of the current holder.
@@ -178,20 +180,36 @@ func (s *stats) totals() Totals {
 
 // Status returns a snapshot of the link.
 func (l *Link) Status() LinkStatus {
+	status := l.BriefStatus()
 	l.mu.Lock()
-	status, choice := l.status, l.choice
+	choice := l.choice
+	l.mu.Unlock()
+	status.Holders = choice.holders()
+	status.Totals = l.stats.totals()
+	l.stats.mu.Lock()
+	defer l.stats.mu.Unlock()
+	status.Refused = maps.Clone(l.stats.refused)
+	return status
+}
+
+// BriefStatus is like Status without Holders, Totals and Refused. It does not allocate, so it suits tasks that visit all links.
+func (l *Link) BriefStatus() LinkStatus {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	status := l.status
+	status.Why = l.choice.Why
+	if l.confirmedAt.After(status.HeadAt) {
+		status.HeadAt = l.confirmedAt
+	}
+	if l.status.Resting || !l.confirmedAt.IsZero() { // the machine's clock advances only with its ticks
+		status.Fresh = time.Since(status.HeadAt) <= peerTimeout(l.cfg.Heartbeat)
+	}
 	status.Flow = l.meter.now()
 	status.Heard = l.lastHeartbeat.summary(status.Applied, status.AppliedTime, l.cfg.Heartbeat)
 	if age, known := l.ends.lag(status.Applied, time.Now()); known && l.hasPosition {
 		status.Age, status.Asked = age, l.ends[len(l.ends)-1].at
 	}
 	status.End, status.EndAt = l.highestEnd.last, l.highestEnd.at
-	l.mu.Unlock()
-	status.Why, status.Holders = choice.Why, choice.holders()
-	status.Totals = l.stats.totals()
-	l.stats.mu.Lock()
-	defer l.stats.mu.Unlock()
-	status.Refused = maps.Clone(l.stats.refused)
 	return status
 }
 
@@ -213,6 +231,11 @@ func (l *Link) setState(state State, cause Cause, reason string) {
 		l.status.Missing = emptyRange
 	}
 	if state != StateStreaming {
+		if l.confirmedAt.After(l.status.HeadAt) {
+			l.status.HeadAt = l.confirmedAt
+		}
+		l.status.Resting = false
+		l.confirmedAt = time.Time{}
 		l.status.Fresh = false
 		l.status.Used = 0
 		l.status.Unpaid = 0

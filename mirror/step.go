@@ -21,7 +21,7 @@ type (
 	// BytesReceived tells a sink how many bytes the connection has received, including incomplete messages. If the connection
 	// counts them, it precedes each Tick.
 	BytesReceived struct{ Bytes uint64 }
-	// Tick carries the time since the session started. It occurs at least once per heartbeat.
+	// Tick carries the time since the session started. It occurs at least once per heartbeat, times the machine's Stretch.
 	Tick struct{ Now time.Duration }
 	// Failed ends the session because of an error outside the state machine.
 	Failed struct {
@@ -71,6 +71,8 @@ type (
 	Headed struct {
 		Extent    geo.Extent
 		Deletions []geo.Deletion
+		// MayRest is false if the holder needs the sink's heartbeats even while the log is idle.
+		MayRest bool
 	}
 	// Sealed carries the result of a Seek, in block order.
 	Sealed struct{ Seals []geo.Seal }

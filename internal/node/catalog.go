@@ -110,7 +110,7 @@ func (c *catalog) Groups() []*group.Definition {
 	if !c.components.ready.Load() {
 		return nil
 	}
-	all, _ := c.metadata.positions.Definitions()
+	all := c.metadata.positions.Definitions()
 	return all
 }
 

@@ -205,7 +205,7 @@ func (n *Node) newAlerts() *alerts.Watcher {
 func (n *Node) newStore() *logs.Store {
 	return &logs.Store{
 		Broker: n.shared.Broker, Records: n.shared.Records, Configured: n.shared.Configured,
-		Tails: n.workers, Window: int(min(n.cfg.Link.Credit/4, 4<<20)),
+		Tails: n.workers, Parts: func() int { return len(n.workers.all()) }, Window: int(min(n.cfg.Link.Credit/4, 4<<20)),
 	}
 }
 

@@ -242,7 +242,7 @@ func LinkPasswordOf(key configs.GossipKey) string {
 
 // Definitions returns all groups, including tombstones.
 func (n *Node) Definitions() []*group.Definition {
-	all, _ := n.metadata.positions.Definitions()
+	all := n.metadata.positions.Definitions()
 	return all
 }
 

@@ -31,6 +31,9 @@ func (f *linkFactory) newLink(log *logs.Log) *mirror.Link {
 	cfg := f.linkConfig(log.ID, []geo.Region{log.ID.Origin})
 	cfg.Replicas = f.groups.Replicas(log)
 	cfg.Flushed = f.shared.Configured.Flushes(log.ID)
+	if !log.ID.Control() {
+		cfg.Stretch = f.shared.Store.IdleStretch
+	}
 	cfg.Confirm = func() mirror.ConfirmRole {
 		switch {
 		case !log.Current().Confirm.Enabled():

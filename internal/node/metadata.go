@@ -72,14 +72,14 @@ func (m *metadata) loadGroups() (assigned []string) {
 	if err := m.positions.Load(filepath.Join(m.logs.Config.Data, groups.File)); err != nil {
 		m.log.Warn("could not load consumer group positions; using those of other regions", "error", err)
 	}
-	known, _ := m.positions.Definitions()
+	known := m.positions.Definitions()
 	m.deadLetterLogs.Ensure(known)
 	return groups.ScopeOnce(known)
 }
 
 // groupNames returns the names of the known consumer groups.
 func (m *metadata) groupNames() (names []string) {
-	known, _ := m.positions.Definitions()
+	known := m.positions.Definitions()
 	for _, g := range known {
 		if !g.Deleted {
 			names = append(names, g.Name)

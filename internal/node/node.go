@@ -306,7 +306,7 @@ func (n *Node) releaseClients(ctx context.Context, cause error) {
 
 // signalReady closes n.ready once the node's own logs are open.
 func (n *Node) signalReady(ctx context.Context) {
-	ticker := time.NewTicker(20 * time.Millisecond)
+	ticker := time.NewTicker(n.shared.Store.Stretched(20 * time.Millisecond))
 	defer ticker.Stop()
 	for {
 		if n.shared.Role.Settled() && n.components.status.Open() {

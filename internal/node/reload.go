@@ -89,7 +89,7 @@ func (r *reloader) apply(ctx context.Context, prev, now *configs.Config) error {
 		r.gateway.Follow(r.directory(), gatewayOptions(now))
 	}
 	r.reportAbandoned(ctx, prev, now)
-	known, _ := r.metadata.positions.Definitions()
+	known := r.metadata.positions.Definitions()
 	r.metadata.deadLetterLogs.Ensure(known)
 	errs := []error{topology.Save(now), r.planner.syncWorkers(ctx)}
 	before := append(prev.DelayedLogs(), prev.Logs...)

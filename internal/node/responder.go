@@ -105,6 +105,10 @@ func (s *responder) sources() *mirror.Sources {
 		Denies: s.components.failover.Denies, Strange: s.checkPeerRegion, Heard: s.lastHeartbeat,
 		Ended: s.components.replicas.Ended, Flushed: s.shared.Configured.Flushes, Log: s.shared.Log,
 		Purged: s.components.logAdmin.Purged, Progress: s.components.confirmations.Progress,
+		Watches: func(id geo.CommitLog) bool {
+			log := s.workers.Find(id)
+			return log != nil && log.Current().Confirm.Enabled()
+		},
 		Reconfigured: func() <-chan struct{} {
 			_, changed := s.shared.Settings.Now()
 			return changed

@@ -44,6 +44,6 @@ func (r retiredNode) Remove(ctx context.Context, id geo.CommitLog) error {
 }
 
 func (r retiredNode) PauseGroups(ctx context.Context, log *logs.Log) {
-	known, _ := r.metadata.positions.Definitions()
+	known := r.metadata.positions.Definitions()
 	groups.Pause(ctx, log, groups.ScopeOnce(known))
 }

@@ -36,6 +36,8 @@ type worker struct {
 
 	lagLimiter *replication.LagLimiter
 	statusLog  *status.Log
+	// awaitStart is set before each run.
+	awaitStart func(context.Context)
 }
 
 // Problem returns why the log is not open or is stalled, or "".
@@ -159,7 +161,7 @@ func (w *worker) awaitLeadership(ctx context.Context) bool {
 		if w.writes(ctx) {
 			return true
 		}
-		interval := time.Second
+		interval := w.Store.Stretched(time.Second)
 		if reports.Of(w.ID).Recent() {
 			interval = followerCheckInterval
 		}

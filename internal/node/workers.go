@@ -24,6 +24,7 @@ type workerSet struct {
 	list    []*worker  // copy on write
 	byID    map[geo.CommitLog]*worker
 	running *sys.Supervisor[*worker] // nil while the set is stopped
+	starts  *slowStart
 }
 
 func (s *workerSet) all() []*worker {
@@ -53,9 +54,18 @@ func (s *workerSet) add(more ...*worker) {
 		}
 		s.list, s.byID[w.ID] = append(s.list, w), w
 		if s.running != nil {
-			s.running.Start(w)
+			s.launch(w)
 		}
 	}
+}
+
+// launch requires s.mu.
+func (s *workerSet) launch(w *worker) {
+	w.awaitStart = func(context.Context) {}
+	if !w.ID.Control() { // the other logs depend on it
+		w.awaitStart = s.starts.next()
+	}
+	s.running.Start(w)
 }
 
 // drop removes the worker of a log and waits for it to stop.
@@ -75,9 +85,13 @@ func (s *workerSet) drop(id geo.CommitLog) {
 func (s *workerSet) start(ctx context.Context) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.running = sys.NewSupervisor(ctx, func(ctx context.Context, w *worker) { w.run(ctx) })
+	s.starts = &slowStart{isQueued: sys.HasRunnableGoroutine}
+	s.running = sys.NewSupervisor(ctx, func(ctx context.Context, w *worker) {
+		w.awaitStart(ctx)
+		w.run(ctx)
+	})
 	for _, w := range s.list {
-		s.running.Start(w)
+		s.launch(w)
 	}
 }
 

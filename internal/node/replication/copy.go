@@ -29,8 +29,10 @@ type Copy struct {
 
 	mu       sync.Mutex // guards the fields below
 	scrubber *scrub.Scrubber
-	pause    *pause        // set while an operation works on the copy
-	ask      chan struct{} // closed while an operation waits to
+	pause    *pause // set while an operation works on the copy
+	// unpaused is cancelled by requestPause when an operation waits to do so. Both are nil until they are needed.
+	unpaused     context.Context
+	requestPause context.CancelFunc
 }
 
 // Follow runs the log's link until ctx is cancelled.

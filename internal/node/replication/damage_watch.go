@@ -27,7 +27,7 @@ func (mgr *Manager) WatchDamage(ctx context.Context) {
 	var repairs sync.WaitGroup
 	defer repairs.Wait()
 	slots := make(chan struct{}, maxRepairs)
-	for watches := map[*Copy]*damageWatch{}; ctx.Err() == nil; sys.Tick(ctx, damagePollInterval) {
+	for watches := map[*Copy]*damageWatch{}; ctx.Err() == nil; sys.Sleep(ctx, mgr.Store.UntilIdleTick(damagePollInterval)) {
 		before := watches
 		watches = make(map[*Copy]*damageWatch, len(before))
 		for _, c := range mgr.Workers.Copies() {

@@ -94,7 +94,7 @@ func (c *Copy) watchProgress(ctx context.Context) {
 	}
 	task.Peer = string(c.ID.Origin)
 	progress := linkProgress{slave: c.IsOwn()}
-	for sys.Tick(ctx, progressInterval) {
+	for sys.Sleep(ctx, c.Store.UntilIdleTick(progressInterval)) {
 		err := progress.check(c.Link.Status())
 		if c.Link.OriginRecovering() {
 			err = nil // the origin reports that

@@ -19,8 +19,8 @@ func (c *Copy) pollDeletions(ctx context.Context) {
 		return // its first offset advances when a key is overwritten, and the replica needs the new value first
 	}
 	task := c.Task("apply deletions to a replica whose link is stopped")
-	for sys.Tick(ctx, c.manager.Config.Link.Heartbeat) {
-		link := c.Link.Status()
+	for sys.Sleep(ctx, c.Store.UntilIdleTick(c.manager.Config.Link.Heartbeat)) {
+		link := c.Link.BriefStatus()
 		// The origin refuses every session of a link that its retention has overtaken. Trimming would empty that replica,
 		// which is left to the operator who accepts the gap.
 		overtaken := link.State == mirror.StateHalted && link.Cause == mirror.CauseTrimmed

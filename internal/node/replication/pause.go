@@ -3,7 +3,6 @@ package replication
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"geomq/internal/admin/api"
@@ -44,30 +43,32 @@ func (c *Copy) begin(p *pause) bool {
 		return false
 	}
 	c.pause = p
-	close(c.requestChan())
+	c.initRequest()
+	c.requestPause()
 	return true
 }
 
 func (c *Copy) end(p *pause) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.pause, c.ask = nil, nil
+	c.pause = nil
+	c.unpaused = nil
 	close(p.over)
 }
 
-// requestChan requires c.mu.
-func (c *Copy) requestChan() chan struct{} {
-	if c.ask == nil {
-		c.ask = make(chan struct{})
+// initRequest requires c.mu.
+func (c *Copy) initRequest() {
+	if c.unpaused == nil {
+		c.unpaused, c.requestPause = context.WithCancel(context.Background())
 	}
-	return c.ask
 }
 
-// pauseRequested returns a channel that is closed while a pause is requested.
-func (c *Copy) pauseRequested() <-chan struct{} {
+// pauseRequested returns a context that is cancelled once a pause is requested.
+func (c *Copy) pauseRequested() context.Context {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.requestChan()
+	c.initRequest()
+	return c.unpaused
 }
 
 // waitOutPause acknowledges a requested pause and waits until it ends. It returns false if there is none. of selects
@@ -92,19 +93,12 @@ func (c *Copy) waitOutPause(ctx context.Context, of func(*pause) chan struct{}) 
 }
 
 // untilPaused runs work until a pause is requested.
-func (c *Copy) untilPaused(ctx context.Context, pauseRequested <-chan struct{}, work func(context.Context)) {
+func (c *Copy) untilPaused(ctx, pauseRequested context.Context, work func(context.Context)) {
 	working, stop := context.WithCancel(ctx)
-	var watching sync.WaitGroup
-	watching.Go(func() {
-		select {
-		case <-working.Done():
-		case <-pauseRequested:
-			stop()
-		}
-	})
+	defer stop()
+	unregister := context.AfterFunc(pauseRequested, stop)
+	defer unregister()
 	work(working)
-	stop()
-	watching.Wait()
 }
 
 func ofLink(p *pause) chan struct{}  { return p.link }

@@ -148,7 +148,7 @@ func (c *Copy) others() []geo.Region {
 // reportCorruption records an event for each corrupt block.
 func (c *Copy) reportCorruption(ctx context.Context, scrubber *scrub.Scrubber) {
 	reported := map[geo.Block]string{}
-	for sys.Tick(ctx, scrubPollInterval) {
+	for sys.Sleep(ctx, c.Store.UntilIdleTick(scrubPollInterval)) {
 		status := scrubber.Status()
 		for _, failure := range status.Broken {
 			if text := failure.String(); reported[failure.Block] != text {

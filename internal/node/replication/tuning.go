@@ -64,7 +64,7 @@ func (tn *Tuning) AwaitOverrides(ctx context.Context, id geo.CommitLog) {
 	if id.Control() {
 		return
 	}
-	sys.Poll(ctx, 50*time.Millisecond, func() bool {
+	sys.Poll(ctx, tn.Store.Stretched(50*time.Millisecond), func() bool {
 		isSlave := tn.Role.HasStandbys() && tn.Role.CheckLeader() != nil
 		return isSlave || tn.restored.Load() || time.Now().After(tn.restoreDeadline())
 	})

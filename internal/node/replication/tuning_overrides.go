@@ -38,7 +38,7 @@ type override struct {
 
 // overrideKey returns the record key for the overrides of a kind for all logs of an origin, or for one of them.
 func overrideKey(kind control.Kind, from geo.Region, log geo.LogName) string {
-	return strings.TrimSuffix(fmt.Sprintf("%s/%s/%s", kind, from, log), "/")
+	return strings.TrimSuffix(string(kind)+"/"+string(from)+"/"+string(log), "/")
 }
 
 // Apply applies a link record from this region's control log.

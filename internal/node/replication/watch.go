@@ -44,7 +44,7 @@ func (mgr *Manager) ReportEvents(ctx context.Context) {
 				c.backlog = nil
 				continue
 			}
-			status := c.Link.Status()
+			status := c.Link.BriefStatus()
 			c.lastReported = c.report(c.lastReported, status)
 			c.recordBacklog(&status, catchUp)
 		}

@@ -217,7 +217,7 @@ func (c *Chooser) leave(now time.Duration) Reason {
 // leaveUnresponsive abandons a connection attempt to an origin that answers neither the attempt nor a query.
 func (c *Chooser) leaveUnresponsive(now time.Duration) Reason {
 	o := c.origin
-	handshake := Grace + wan.HandshakeRoundTrips*c.path.RoundTrip
+	handshake := Grace + c.cfg.ExtraGrace + wan.HandshakeRoundTrips*c.path.RoundTrip
 	trusted := o.failed < maxFailures || now < c.opened+handshake // after repeated failures, a new attempt still gets that time
 	answeredAttempt := c.session.LastSeen > c.opened
 	answeredQuery := o.ready(now) && trusted && !o.isAvoided(now)

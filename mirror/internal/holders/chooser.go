@@ -47,6 +47,8 @@ type Config struct {
 	NoQueries bool
 	// IdleTimeout is how long a session may receive nothing before it is considered lost.
 	IdleTimeout time.Duration
+	// ExtraGrace is added to the time in which the origin must respond. The attempts of many links wait for each other.
+	ExtraGrace time.Duration
 }
 
 // Chooser selects the holder from which a link pulls. It is not safe for concurrent use.
@@ -91,9 +93,9 @@ func New(cfg Config) *Chooser {
 	}
 	if len(c.candidates) > 0 && (!cfg.NoOrigin || cfg.NoQueries) {
 		c.origin = c.candidates[0]
-		c.searching = initialTimeout // the origin is usually healthy, so no queries are needed
+		c.searching = initialTimeout + cfg.ExtraGrace // the origin is usually healthy, so no queries are needed
 		for _, d := range c.candidates {
-			d.queried = initialTimeout - QueryInterval
+			d.queried = c.searching - QueryInterval
 		}
 	}
 	return c
@@ -131,7 +133,7 @@ func (c *Chooser) Step(now time.Duration, ev Event) Decision {
 func (c *Chooser) SetPath(path OriginPath) { c.path = path }
 
 // grace is Grace plus the time that the origin's reply spends on the network.
-func (c *Chooser) grace() time.Duration { return Grace + c.path.RoundTrip*3/2 }
+func (c *Chooser) grace() time.Duration { return Grace + c.cfg.ExtraGrace + c.path.RoundTrip*3/2 }
 
 // Halted reports whether the link is waiting for a change because its origin, or every holder, contradicts the replica.
 func (c *Chooser) Halted() bool { return c.halted }

@@ -219,7 +219,7 @@ func (c *Controller) observe() {
 		if log.Link == nil || log.NoOrigin() || !log.Leads.Load() {
 			continue
 		}
-		s := log.Link.Status()
+		s := log.Link.BriefStatus()
 		if s.State == mirror.StateStreaming && s.HeadAt.After(lastSeen[s.From]) {
 			lastSeen[s.From] = s.HeadAt
 		}

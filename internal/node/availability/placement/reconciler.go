@@ -38,7 +38,7 @@ func NewReconciler(deps ReconcilerDeps) *Reconciler { return &Reconciler{Reconci
 func (r *Reconciler) Run(ctx context.Context) {
 	var before map[geo.CommitLog]geo.Extent
 	quiet := 0 // consecutive rounds without a local change or a finding
-	for r.Role.SharesStreams() && sys.Sleep(ctx, compareInterval) {
+	for r.Role.SharesStreams() && sys.Sleep(ctx, r.Store.Stretched(compareInterval)) {
 		own := r.Broker.OwnCopies()
 		quiet++
 		if !reflect.DeepEqual(own, before) {

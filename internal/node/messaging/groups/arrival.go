@@ -45,7 +45,7 @@ func (l *groupLog) arriving(ctx context.Context) {
 	if table, _ := coord.Regions.States(); table.Of(l.ID.Origin).StandIn == l.ID.Origin {
 		return
 	}
-	definitions, _ := coord.Positions.Definitions()
+	definitions := coord.Positions.Definitions()
 	var assigned []string
 	for _, g := range definitions {
 		if g.Deleted || g.Scope != group.Once || !serves(l.Log, g) {

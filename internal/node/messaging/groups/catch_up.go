@@ -29,7 +29,7 @@ const (
 
 // CatchUp blocks until this node has the other regions' positions, and the messages of some logs that groups have processed there.
 func (c *Coordinator) CatchUp(ctx context.Context, names []geo.LogName) {
-	definitions, _ := c.Positions.Definitions()
+	definitions := c.Positions.Definitions()
 	var holders []geo.Region
 	consumers := map[*logs.Log][]*group.Definition{}
 	for _, log := range c.Workers.Logs() {

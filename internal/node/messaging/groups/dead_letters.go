@@ -155,7 +155,7 @@ func (o Operations) RepublishDead(ctx context.Context, op api.RepublishDeadReque
 	if err := o.PrepareToDefine(ctx); err != nil {
 		return api.Outcome{}, err
 	}
-	groups, _ := o.Positions.Definitions()
+	groups := o.Positions.Definitions()
 	return o.Dead.Republish(ctx, op, groups, report)
 }
 

@@ -47,7 +47,7 @@ var errUnfinished = errors.New("members have yet to acknowledge messages")
 
 // hasUnfinished reports whether a local consumer has delivered a message that has not been acknowledged in any region.
 func (c *Coordinator) hasUnfinished(ctx context.Context) bool {
-	definitions, _ := c.Positions.Definitions()
+	definitions := c.Positions.Definitions()
 	for _, log := range c.Workers.Logs() {
 		held, err := log.Lookup(ctx)
 		if err != nil {
@@ -71,7 +71,7 @@ func (c *Coordinator) hasUnfinished(ctx context.Context) bool {
 // successors returns the reachable regions that are assigned replicated logs. The error names a group that is still
 // assigned to this region.
 func (c *Coordinator) successors() (successors []geo.Region, err error) {
-	definitions, _ := c.Positions.Definitions()
+	definitions := c.Positions.Definitions()
 	for _, name := range ScopeOnce(definitions) {
 		g := c.Positions.Definition(name)
 		for _, log := range c.activeLogs(g) {

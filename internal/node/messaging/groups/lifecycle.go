@@ -48,7 +48,7 @@ func (c *Coordinator) Recovery(log *logs.Log) string {
 
 // existing returns the groups that an operation has to consider. A reader's ephemeral group must not hold up an operator.
 func (c *Coordinator) existing() []*group.Definition {
-	all, _ := c.Positions.Definitions()
+	all := c.Positions.Definitions()
 	return slices.DeleteFunc(slices.Clone(all), func(g *group.Definition) bool { return g.Deleted || g.Ephemeral() })
 }
 

@@ -27,7 +27,7 @@ func ScopeOnce(known []*group.Definition) (names []string) {
 // PauseAll pauses the consumers of all groups with scope once, because their logs may have been assigned to another
 // region while the node was down. The node has started at that time.
 func (c *Coordinator) PauseAll(ctx context.Context, started time.Time) {
-	known, _ := c.Positions.Definitions()
+	known := c.Positions.Definitions()
 	for _, log := range c.Workers.Logs() {
 		if len(known) == 0 || c.ledElsewhereSince(ctx, log, started) {
 			continue

@@ -85,9 +85,9 @@ type Positions struct {
 	shares      map[string]map[group.Part]*versionedShare // keyed by group
 	changes     uint64
 	recent      [recentChanges]*versionedShare // a ring of the parts that changes has counted
-	changed     sys.Notifier                   // notified when a definition or an assignment changes
-	dirty       sys.Signal                     // signals changes to send
-	urgent      sys.Signal                     // signals changes that must not wait for syncInterval
+	watchers    map[*watcher]bool
+	dirty       sys.Signal // signals changes to send
+	urgent      sys.Signal // signals changes that must not wait for syncInterval
 
 	incomplete map[PositionKey]bool // the parts whose whole position may have yet to arrive
 	lacking    sys.Signal           // signals that they must be requested
@@ -109,7 +109,7 @@ func NewPositions(self geo.Region) *Positions {
 	return &Positions{
 		self: self, definitions: map[string]*group.Definition{}, shares: map[string]map[group.Part]*versionedShare{},
 		dirty: sys.NewSignal(), records: map[string]records{}, unsaved: map[string]bool{},
-		urgent: sys.NewSignal(), incomplete: map[PositionKey]bool{}, lacking: sys.NewSignal(),
+		watchers: map[*watcher]bool{}, urgent: sys.NewSignal(), incomplete: map[PositionKey]bool{}, lacking: sys.NewSignal(),
 	}
 }
 
@@ -123,7 +123,8 @@ func (pos *Positions) Define(d *group.Definition) {
 	defer pos.mu.Unlock()
 	includeTopics(d, configured)
 	includeTopics(d, pos.reloaded)
-	if known := pos.definitions[d.Name]; known != nil && !d.Newer(known) {
+	known := pos.definitions[d.Name]
+	if known != nil && !d.Newer(known) {
 		return
 	}
 	pos.definitions[d.Name] = d
@@ -141,7 +142,10 @@ func (pos *Positions) Define(d *group.Definition) {
 	if len(pos.shares[d.Name]) == 0 {
 		delete(pos.shares, d.Name)
 	}
-	pos.announce()
+	pos.announce(d)
+	if known != nil {
+		pos.announce(known)
+	}
 }
 
 // ends reports whether d deletes that incarnation of its group. The claim of an ephemeral group's next incarnation
@@ -152,18 +156,41 @@ func ends(d *group.Definition, life uint64) bool {
 
 func compareNames(d, e *group.Definition) int { return strings.Compare(d.Name, e.Name) }
 
-// announce requires mu to be held.
-func (pos *Positions) announce() {
-	pos.changed.Notify()
+// watcher is signalled when the definition or an assignment of a group changes that concerns it.
+type watcher struct {
+	// concerns is called with Positions.mu held.
+	concerns func(*group.Definition) bool
+	changed  sys.Signal
+}
+
+// watch adds a watcher until stop is called.
+func (pos *Positions) watch(concerns func(*group.Definition) bool) (changed <-chan struct{}, stop func()) {
+	w := &watcher{concerns: concerns, changed: sys.NewSignal()}
+	pos.mu.Lock()
+	defer pos.mu.Unlock()
+	pos.watchers[w] = true
+	return w.changed, func() {
+		pos.mu.Lock()
+		defer pos.mu.Unlock()
+		delete(pos.watchers, w)
+	}
+}
+
+// announce signals a change of a group, or of any group if d is nil. mu must be held.
+func (pos *Positions) announce(d *group.Definition) {
+	for w := range pos.watchers {
+		if d == nil || w.concerns(d) {
+			w.changed.Notify()
+		}
+	}
 	pos.dirty.Notify()
 }
 
-// Definitions returns all definitions sorted by name, including deleted ones that have not expired. The caller must not modify them. The
-// channel is closed when a definition or an assignment changes.
-func (pos *Positions) Definitions() ([]*group.Definition, <-chan struct{}) {
+// Definitions returns all definitions sorted by name, including deleted ones that have not expired. The caller must not modify them.
+func (pos *Positions) Definitions() []*group.Definition {
 	pos.mu.Lock()
 	defer pos.mu.Unlock()
-	return pos.byName, pos.changed.Receive()
+	return pos.byName
 }
 
 // Definition returns the named definition, or nil.
@@ -298,7 +325,9 @@ func (pos *Positions) merge(s Share, own bool) {
 	known.Progress = known.Merge(s.Progress)
 	known.Members, known.Backlog = s.Members, s.Backlog
 	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
-		pos.announce()
+		if d := pos.definitions[s.Group]; d != nil { // otherwise Define announces it
+			pos.announce(d)
+		}
 		if own {
 			pos.urgent.Notify()
 		}

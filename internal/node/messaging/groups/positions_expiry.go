@@ -151,7 +151,7 @@ func (pos *Positions) expire() (forgotten []string) {
 	}
 	pos.byName = slices.SortedFunc(maps.Values(pos.definitions), compareNames)
 	pos.rewrite = true
-	pos.announce()
+	pos.announce(nil)
 	return forgotten
 }
 

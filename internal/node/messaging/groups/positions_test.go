@@ -11,6 +11,7 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/group"
+	"geomq/internal/sys"
 	"geomq/internal/testkit"
 )
 
@@ -119,11 +120,34 @@ func TestSaveAndLoad(t *testing.T) {
 	}
 }
 
+func TestOnlyConcernedWatchersAreSignalled(t *testing.T) {
+	pos := NewPositions("us-east")
+	first := definition("BILLING", 1)
+	changed, stop := pos.watch(func(g *group.Definition) bool { return g.Name == first.Name && g.Topic == first.Topic })
+	moved := definition("BILLING", 2)
+	moved.Topic = "payments.>"
+	for _, step := range []struct {
+		what      string
+		change    func()
+		signalled bool
+	}{
+		{"another group", func() { pos.Define(definition("AUDIT", 1)) }, false},
+		{"its definition", func() { pos.Define(first) }, true},
+		{"progress", func() { pos.Report(billing, upTo(5, 0, "us-east"), true, Backlog{}) }, false},
+		{"a new assignment", func() { pos.Report(billing, upTo(5, 1, "eu-west"), true, Backlog{}) }, true},
+		{"a change to another log's topic", func() { pos.Define(moved) }, true},
+		{"a change after stop", func() { stop(); pos.Define(definition("BILLING", 3)) }, false},
+	} {
+		step.change()
+		if got := sys.IsClosed(changed); got != step.signalled {
+			t.Errorf("%s: signalled: %t", step.what, got)
+		}
+	}
+}
+
 func TestDeletedGroupLosesItsPositions(t *testing.T) {
 	b := NewPositions("us-east")
-	_, changed := b.Definitions()
 	b.Define(definition("BILLING", 2))
-	<-changed
 	b.Report(billing, upTo(5, 0, "us-east"), true, Backlog{Lag: 7})
 	gone := definition("BILLING", 3)
 	gone.Deleted = true

@@ -27,7 +27,7 @@ func (c *Coordinator) Problems() (all []api.Problem) {
 		}
 	}
 	table, _ := c.Regions.States()
-	definitions, _ := c.Positions.Definitions()
+	definitions := c.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted || g.Ephemeral() {
 			continue
@@ -71,7 +71,7 @@ func awaitingFailback(self geo.Region, s Share, table states.Table) string {
 
 // Groups implements api.ListGroups.
 func (c *Coordinator) Groups(ctx context.Context) ([]api.Group, error) {
-	definitions, _ := c.Positions.Definitions()
+	definitions := c.Positions.Definitions()
 	var all []api.Group
 	for _, g := range definitions {
 		if !g.Deleted {

@@ -362,7 +362,7 @@ func (t *Tombstones) writeDueRecord(ctx context.Context) error {
 // one in a backup, can bring the group back.
 func (t *Tombstones) report(ctx context.Context, round uint64) (group.Report, error) {
 	read := t.readCut() // first, so that the definitions include all of it
-	definitions, _ := t.Positions.Definitions()
+	definitions := t.Positions.Definitions()
 	needed := t.deadLetterOwners(definitions)
 	var writes []<-chan struct{}
 	for _, g := range definitions {

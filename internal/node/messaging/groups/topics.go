@@ -37,7 +37,7 @@ func (pos *Positions) IncludeTopics(configured []configs.Log) {
 		if !slices.Equal(d.Filter(), known.Filter()) {
 			pos.byName[i] = &d
 			pos.definitions[d.Name] = &d
-			pos.changed.Notify()
+			pos.announce(nil)
 		}
 	}
 }

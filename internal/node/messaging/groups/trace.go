@@ -34,7 +34,7 @@ func (c *Coordinator) Trace(ctx context.Context, e *api.TracedEntry) ([]api.Trac
 
 // positionsOf returns the state of e according to the groups' positions.
 func (c *Coordinator) positionsOf(log geo.CommitLog, e *api.TracedEntry) (all []api.TracedGroup) {
-	definitions, _ := c.Positions.Definitions()
+	definitions := c.Positions.Definitions()
 	for _, g := range definitions {
 		if g.Deleted || !g.Filter().Matches(e.Subject) {
 			continue

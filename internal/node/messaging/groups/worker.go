@@ -20,8 +20,7 @@ import (
 )
 
 const (
-	// roundInterval is the interval between reconciliation rounds. batchDelay coalesces changes, because each one wakes
-	// the workers of all logs.
+	// roundInterval is the interval between reconciliation rounds. batchDelay coalesces changes.
 	roundInterval = 300 * time.Millisecond
 	batchDelay    = 10 * time.Millisecond
 	// A failover repeats the messages whose acknowledgements were not replicated. With at most fewGroups it is cheap to report them
@@ -92,15 +91,18 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	cancelled := w.subscribe(ctx, maxPendingRequests, group.CancelSubject(w.ID.Stream(), "*"))
 	deadLetter := w.subscribe(ctx, maxPendingRequests, group.DeadLetterSubject(w.ID.Stream(), "*"))
 	presence := w.subscribe(ctx, maxAnnouncements, group.Joined(w.ID.Stream(), "*"), group.Left("*"))
+	changed, stopWatching := c.Positions.watch(func(g *group.Definition) bool { return serves(log, g) || deadletters.IsLog(&log.Config) })
+	defer stopWatching()
 	interval := roundInterval
 	ticker := time.NewTicker(interval)
 	defer ticker.Stop()
 	var quietUntil time.Time
 	for all := true; ctx.Err() == nil; {
 		if all {
-			quietUntil = time.Now().Add(sys.UntilTick(quietInterval))
+			quietUntil = time.Now().Add(w.Store.UntilIdleTick(quietInterval))
 		}
-		definitions, changed := c.Positions.Definitions()
+		reconfigured := w.Reconfigured()
+		definitions := c.Positions.Definitions()
 		_, decided := c.Regions.States()
 		w.notePresence(presence)
 		tick := ticker.C
@@ -129,6 +131,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 		select {
 		case <-changed:
 			sys.Sleep(ctx, batchDelay)
+		case <-reconfigured:
 		case <-decided:
 			w.listed, all = time.Time{}, true
 		case m := <-cancelled:
@@ -206,7 +209,7 @@ func (w *logWorker) pauseOnExit() {
 
 // round reconciles all groups that are not idle, or only those that have changed, and reports whether any group needs further rounds.
 func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, all bool) (active bool) {
-	if !slices.Equal(definitions, w.all) {
+	if !slices.Equal(definitions, w.all) || w.Current() != w.settings {
 		w.setDefinitions(definitions)
 	}
 	clear(w.ends)
@@ -257,7 +260,7 @@ func (w *logWorker) round(ctx context.Context, definitions []*group.Definition, 
 
 // setDefinitions selects the groups that consume the log. Both the old and the new definitions are sorted by name.
 //
-// Each new definition reaches the workers of all logs, so those that have not changed are not compared with the log again.
+// Those that have not changed are not compared with the log again.
 func (w *logWorker) setDefinitions(definitions []*group.Definition) {
 	previous, states := w.on, w.states
 	compared := w.all

@@ -146,7 +146,7 @@ func (w testWorker) awaitPaused() {
 // awaitIdle waits until the rounds of a second have reconciled fewer groups than there are.
 func (w testWorker) awaitIdle() {
 	w.t.Helper()
-	groups, _ := w.Positions.Definitions()
+	groups := w.Positions.Definitions()
 	testkit.Await(w.t, 30*time.Second, func(ctx context.Context) error {
 		if c, err := w.held.Consumer(ctx, "billing"); err != nil || c.Paused {
 			return fmt.Errorf("the consumer is %+v: %v", c, err)

@@ -107,7 +107,7 @@ func localStop(l *Log) string {
 	if !l.Leads.Load() || l.NoOrigin() {
 		return ""
 	}
-	if why, _, _ := l.Copy.WaitReason(); why == "" && l.Link.Status().State != mirror.StateHalted {
+	if why, _, _ := l.Copy.WaitReason(); why == "" && l.Link.BriefStatus().State != mirror.StateHalted {
 		return ""
 	}
 	return fmt.Sprintf("its link from %s is not running", l.ID.Origin)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"slices"
 	"strings"
 	"time"
 
@@ -72,7 +71,16 @@ func (c *Collector) closed(counts func(serving.Queue) bool) iter.Seq[error] {
 
 // Unready returns an error if any of the node's own logs is not open, except a new one that waits for another region.
 func (c *Collector) Unready() error {
-	return errors.Join(slices.Collect(c.closed(serving.Queue.BlocksReadiness))...)
+	const maxListed = 20
+	var reasons []error
+	for err := range c.closed(serving.Queue.BlocksReadiness) {
+		if len(reasons) == maxListed {
+			reasons = append(reasons, errors.New("further logs are not open: see geomq status"))
+			break
+		}
+		reasons = append(reasons, err)
+	}
+	return errors.Join(reasons...)
 }
 
 // Open reports whether Unready returns nil. It is cheap.

@@ -178,8 +178,10 @@ func (c *queryConn) connect(ctx context.Context, d *Dialer, to geo.Region) (nc *
 	switch {
 	case c.nc != nil:
 		return c.nc, true, nil
-	case c.dialing != nil:
+	case c.dialing == dialing:
 		return nil, true, fmt.Errorf("connect to %s: %w", to, context.Cause(ctx))
+	case c.err == nil: // another request has given the new connection up
+		return nil, true, fmt.Errorf("connect to %s: %w", to, nats.ErrConnectionClosed)
 	}
 	return nil, true, c.err
 }

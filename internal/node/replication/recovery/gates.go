@@ -34,9 +34,10 @@ func (m *Manager) SyncFences(ctx context.Context) {
 		})
 		sys.Task{Name: "change the number of queues"}.Report(ctx, queueErr)
 		sys.Task{Name: "fence or unfence a log"}.Report(ctx, fenceErr)
+		sys.Sleep(ctx, time.Duration(m.Store.IdleStretch()-1)*queuePollInterval) // each log that opens asks for another pass over all
 		switch {
 		case m.Queues.Waiting():
-			timer.Reset(queuePollInterval)
+			timer.Reset(m.Store.Stretched(queuePollInterval))
 		case queueErr != nil || fenceErr != nil || m.Role.SharesStreams():
 			timer.Reset(fenceRetryInterval)
 		default:

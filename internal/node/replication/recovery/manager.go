@@ -2,6 +2,7 @@ package recovery
 
 import (
 	"context"
+	"sync"
 
 	"geomq/broker/log/logdef"
 	"geomq/geo"
@@ -82,10 +83,13 @@ type Queue interface {
 }
 
 // Manager recovers the origin logs of a node's region and maintains their fences and checkpoints.
-type Manager struct{ Deps }
+type Manager struct {
+	Deps
+	queryLimits sync.Map // has a *queryLimit for each region
+}
 
 // New returns a Manager.
-func New(deps Deps) *Manager { return &Manager{deps} }
+func New(deps Deps) *Manager { return &Manager{Deps: deps} }
 
 // Origin returns the recovery handle for a log.
 func (m *Manager) Origin(log *logs.Log, queue Queue) *Origin {

@@ -151,7 +151,7 @@ func (origin *Origin) awaitOpen(ctx context.Context, fresh bool) bool {
 		if origin.follow(ctx) {
 			return true
 		}
-		if !sys.Sleep(ctx, handoverDelay/5) {
+		if !sys.Sleep(ctx, min(origin.Store.Stretched(handoverDelay/5), handoverDelay)) {
 			return false
 		}
 	}
@@ -372,6 +372,6 @@ func (origin *Origin) settled(held logs.Stored, fenced string) {
 		origin.Gate.Notify() // it may have changed since it was consulted
 	}
 	if !origin.ID.Compacted() {
-		origin.sealer = &mirror.Sealer{ID: origin.ID, Log: logs.CacheWhileIdle(held, &origin.Tail), Logger: origin.Logger}
+		origin.sealer = &mirror.Sealer{ID: origin.ID, Log: logs.CacheWhileIdle(held, &origin.Tail), Logger: origin.Logger, Stretch: origin.Store.IdleStretch}
 	}
 }

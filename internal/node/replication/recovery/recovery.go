@@ -268,10 +268,9 @@ func (rec *recovery) wait(ctx context.Context, step machine.Wait) machine.Event 
 			rec.ask(ctx, region)
 		}
 	}
-	timer := time.NewTimer(queryInterval / 10)
+	timer := time.NewTimer(min(rec.origin.Store.Stretched(queryInterval/10), queryInterval))
 	defer timer.Stop()
-	// A timer that fires much too late means that this process was stalled, and its queries with it.
-	defer func(began time.Time) { rec.waited += min(time.Since(began), queryInterval) }(time.Now())
+	defer rec.countWait(step.For, time.Now())
 	select {
 	case a := <-rec.answers:
 		q := rec.queries[a.region]
@@ -290,6 +289,17 @@ func (rec *recovery) wait(ctx context.Context, step machine.Wait) machine.Event 
 	return machine.Tick{Elapsed: rec.waited}
 }
 
+// countWait adds to rec.waited, unless a region has not had the chance to answer because it is busy with the queries of other logs.
+func (rec *recovery) countWait(regions []geo.Region, began time.Time) {
+	isQueued := func(region geo.Region) bool {
+		return rec.queries[region].inFlight && rec.origin.manager.queryLimitOf(region).isBusy()
+	}
+	if !slices.ContainsFunc(regions, isQueued) {
+		// A timer that fires much too late means that this process was stalled, and its queries with it.
+		rec.waited += min(time.Since(began), queryInterval)
+	}
+}
+
 // ask queries a region in the background. There is at most one query per region in flight, and the channel has capacity
 // for all of them.
 func (rec *recovery) ask(ctx context.Context, region geo.Region) {
@@ -301,16 +311,22 @@ func (rec *recovery) ask(ctx context.Context, region geo.Region) {
 	// The search for holes is only worthwhile if the tail may be lost.
 	whole := rec.machine.UncleanReason() != ""
 	answers, l := rec.answers, rec.origin
-	l.manager.Tasks.Go(func() {
-		a := queryRegion(ctx, l.Log, region, whole, q.timeout())
+	timeout := min(l.Store.Stretched(q.timeout()), logs.SlowQueryTimeout) // one that expires closes the connection of all others
+	send := func() answer {
+		a := queryRegion(ctx, l.Log, region, whole, timeout)
 		if whole && a.failed {
 			// Searching a large log for holes can take longer than any timeout. The region must still be able to report
 			// its last offset.
-			brief := queryRegion(ctx, l.Log, region, false, q.timeout())
+			brief := queryRegion(ctx, l.Log, region, false, timeout)
 			a.event, a.purged = brief.event, brief.purged
 		}
-		answers <- a
-	})
+		return a
+	}
+	if l.ID.Control() { // the other logs depend on it
+		l.manager.Tasks.Go(func() { answers <- send() })
+		return
+	}
+	l.manager.Tasks.Go(func() { answers <- l.manager.queryLimitOf(region).run(ctx, region, send) })
 }
 
 // queryRegion queries a region for its last offset and, if whole is set, for its missing offsets.

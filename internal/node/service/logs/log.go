@@ -160,7 +160,7 @@ func EpochEvent(log geo.CommitLog, epoch geo.Epoch, text string) control.Record 
 //
 // A slave's link may have been denied just before its node became master, and then keeps that state. So it does not count.
 func (l *Log) Denied() bool {
-	return !l.IsOwn() && l.Link != nil && l.Link.Status().Cause == mirror.CauseDenied
+	return !l.IsOwn() && l.Link != nil && l.Link.BriefStatus().Cause == mirror.CauseDenied
 }
 
 // ConsumerRegions returns the regions that can process the log's messages.

@@ -9,7 +9,6 @@ import (
 	"geomq/broker"
 	"geomq/geo"
 	"geomq/geo/gossip"
-	"geomq/internal/sys"
 )
 
 // ClusterRole is the Role in a region whose brokers form a cluster. Each log has a leader, which also runs the
@@ -46,14 +45,23 @@ func (c ClusterRole) Writes(ctx context.Context, log *Log) bool {
 	return leader == c.Node
 }
 
-// WhileWriter implements Role. It checks the leadership once per second.
+// WhileWriter implements Role. It checks the leadership when the brokers' reports change, and periodically.
 func (c ClusterRole) WhileWriter(ctx context.Context, log *Log, outdated func() bool, work func(context.Context)) {
 	log.Leads.Store(true)
 	defer log.Leads.Store(false)
 	workCtx, stop := context.WithCancel(ctx)
 	var working sync.WaitGroup
 	working.Go(func() { work(workCtx) })
-	for c.Writes(ctx, log) && !outdated() && sys.Tick(ctx, time.Second) {
+	for ctx.Err() == nil {
+		changed := log.Store.Broker.Reports().LeaderChange(log.ID)
+		if !c.Writes(ctx, log) || outdated() {
+			break
+		}
+		select {
+		case <-changed:
+		case <-time.After(log.Store.UntilIdleTick(time.Second)):
+		case <-ctx.Done():
+		}
 	}
 	stop()
 	working.Wait()

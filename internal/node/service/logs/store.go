@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"time"
 
 	"geomq/broker"
 	"geomq/broker/log/logdef"
@@ -12,6 +13,7 @@ import (
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/node/service/checkpoint"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -24,6 +26,8 @@ type Store struct {
 	Placement  Placement
 	Tails      Tails
 	Records    *Records
+	// Parts, if not nil, returns the number of the node's logs.
+	Parts func() int
 
 	controlDamage controlDamage
 	// deleting is held for reading while a replica has removed entries, and has yet to record that.
@@ -38,6 +42,30 @@ type Placement interface {
 // Tails provides the cached extent of a log of this region, or nil for other regions' logs.
 type Tails interface {
 	TailOf(geo.CommitLog) *checkpoint.Tail
+}
+
+const (
+	partsPerStretch = 100
+	maxStretch      = 10
+)
+
+// IdleStretch returns how many times less often the periodic tasks of an idle log run, including the heartbeats of its links. It grows
+// with the number of logs, so that idle ones cannot saturate a node.
+func (s *Store) IdleStretch() int {
+	if s == nil || s.Parts == nil {
+		return 1
+	}
+	return min(max(s.Parts()/partsPerStretch, 1), maxStretch)
+}
+
+// Stretched returns the interval at which a log polls for something that all logs of the node may be waiting for.
+func (s *Store) Stretched(interval time.Duration) time.Duration {
+	return interval * time.Duration(s.IdleStretch())
+}
+
+// UntilIdleTick is like sys.UntilTick for a task of an idle log.
+func (s *Store) UntilIdleTick(period time.Duration) time.Duration {
+	return sys.UntilTick(period) + time.Duration(sys.SkippedTicks(s.IdleStretch()))*period
 }
 
 // Held implements mirror.Holder.
