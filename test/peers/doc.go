@@ -23,6 +23,8 @@
 //   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
 //     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements, and all with an ordered consumer.
 //   - nats-replicated does the same with three brokers in that region, and a plain cluster of three.
+//   - nats-synced and nats-synced-replicated publish 2,000 messages one at a time to the same deployments. Plain NATS has
+//     sync_interval: always.
 //   - groups creates 100 durable consumers (-groups) on such clusters, each with a topic and a member of its own. geomq's
 //     log has four queues. It measures the three brokers for 15 s while they are idle, and for 15 s at one message per
 //     second and group. It then kills a broker without clients, and then the region, and waits until each group has four new
@@ -32,6 +34,12 @@
 //   - logs starts such a cluster with 25 logs (-logs) of four queues (-queues), and waits until geomq status succeeds.
 //     Plain NATS creates a stream for each part, one after the other. Each log gets a group with a member. It measures the
 //     idle brokers, kills one, and then restarts all three. With -history, each part first stores that many events.
+//   - slow-disk pipelines 200,000 messages to the logs of such a cluster in rotation, and to the only log of another one. It needs
+//     strace, which delays each sync of each node by 5 ms.
+//   - operations stores 200,000 events with IDs in one of two regions. It times gets, verify, trace, the console's search, backup,
+//     restore, and the rebuild of the origin from an empty disk. It then publishes and consumes 100 MB of random bytes in small and in
+//     large messages, and the events again with a subject each. Use it with -baseline, which gets flush: sync.
+//   - gateway publishes and consumes as engine does, with mutual TLS through a standalone gateway. Use it with -baseline too.
 //   - steady publishes 4,000 events at 1,000 per second without message IDs. It measures the TCP payload towards the
 //     replica, and the latency from PublishAsync to a consumer there.
 //   - volume measures the CPU time of 30,000 synchronous RocketMQ sends at the start, and again once the topic has five
@@ -48,8 +56,8 @@
 //
 // # Method
 //
-//   - No system uses TLS by default. geomq syncs each message before it acknowledges it, except for a single broker in
-//     rocketmq-async and volume. The peers do not, except in rocketmq-sync and the engine's comparisons. -dir must be on a real disk.
+//   - No system uses TLS by default, except in gateway. geomq syncs each message before it acknowledges it, except for a single broker in
+//     rocketmq-async and volume. The peers do not, except in rocketmq-sync, nats-synced and the engine's comparisons. -dir must be on a real disk.
 //   - RocketMQ gets three rounds of warm-up, Kafka two for each of its two topics, and the others one (three in
 //     volume). A different system begins each round.
 //   - A ratio is geomq's median divided by the peer's, before either is rounded. For Kafka, the better of one and four

@@ -14,7 +14,6 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/internal/sys"
 	"geomq/internal/tool/lab"
@@ -58,7 +57,7 @@ func compareEngine(brokers int) func(context.Context, *session) error {
 		}
 		binaries := []binary{engine}
 		if !s.alone {
-			binaries = append(binaries, binary{"geomq with `flush: sync`", peer, s.geomq})
+			binaries = append(binaries, binary{name: "geomq with `flush: sync`", role: peer, program: s.geomq})
 		}
 		var all []*syncedRegion
 		for _, b := range binaries {
@@ -82,16 +81,12 @@ func compareEngine(brokers int) func(context.Context, *session) error {
 func buildEngineBroker(ctx context.Context, s *session) (binary, error) {
 	program := filepath.Join(s.dir, "geomq-engine")
 	err := execute(exec.CommandContext(ctx, "go", "build", "-C", "../..", "-o", program, "./cmd/geomq"))
-	return binary{"This checkout", subject, program}, err
+	return binary{name: "This checkout", role: subject, program: program}, err
 }
 
 func startSyncedRegion(ctx context.Context, s *session, b binary, brokers int) (*syncedRegion, error) {
 	topology := lab.Topology{Regions: []geo.Region{originRegion}, Brokers: brokers}
-	d, err := s.launch(ctx, b, lab.Options{Topology: topology, TLS: s.tls}, func(c *configs.Config) error {
-		c.Logs[0].Flush = configs.FlushSync
-		c.Logs[0].ConfirmsSynced = true // so the file names it, which 0.5.0 needs
-		return nil
-	})
+	d, err := s.launch(ctx, b, lab.Options{Topology: topology, TLS: s.tls}, withSyncedLog)
 	if err != nil {
 		return nil, err
 	}
@@ -176,12 +171,7 @@ func (r *syncedRegion) publishAndConsume(ctx context.Context, t turn) error {
 		}
 		bodies := t.session.bodies[:step.messages]
 		published = append(published, bodies...)
-		work := func() (float64, error) {
-			began := time.Now()
-			err := step.publish(bodies)
-			return perSecond(len(bodies), time.Since(began)), err
-		}
-		if err := t.throughput(ctx, len(bodies), work, step.workload); err != nil {
+		if err := t.publishing(ctx, len(bodies), step.workload, func() error { return step.publish(bodies) }); err != nil {
 			return err
 		}
 	}

@@ -13,6 +13,7 @@ import (
 
 	"geomq/configs"
 	"geomq/geo"
+	"geomq/geo/certs"
 	"geomq/internal/tool/lab"
 )
 
@@ -30,12 +31,14 @@ type binary struct {
 	name    string
 	role    role
 	program string
+	// syncsAlways makes plain NATS sync each write.
+	syncsAlways bool
 }
 
 func (o options) binaries() []binary {
-	all := []binary{{"geomq", subject, o.geomq}}
+	all := []binary{{name: "geomq", role: subject, program: o.geomq}}
 	if o.baseline != "" {
-		all = append(all, binary{"Baseline", baseline, o.baseline})
+		all = append(all, binary{name: "Baseline", role: baseline, program: o.baseline})
 	}
 	return all
 }
@@ -47,7 +50,8 @@ type deployment struct {
 	program string
 	home    string
 	// clientTLS is nil without TLS.
-	clientTLS *tls.Config
+	clientTLS   *tls.Config
+	clientFiles certs.Files
 }
 
 // deploy starts a deployment and waits until it is healthy. configure may be nil.
@@ -87,7 +91,7 @@ func (s *session) launch(ctx context.Context, b binary, o lab.Options, configure
 		processes = append(processes, node.Process)
 		dirs = append(dirs, node.Config.Data)
 	}
-	d := &deployment{nodes: started.Nodes, program: b.program, home: s.dir, clientTLS: started.ClientTLS}
+	d := &deployment{nodes: started.Nodes, program: b.program, home: s.dir, clientTLS: started.ClientTLS, clientFiles: started.ClientFiles}
 	d.system = s.addSystem(b.name, b.role, s.watch(processes, dirs))
 	d.pause = s.pause
 	if b.role == subject {

@@ -205,17 +205,6 @@ func (l *groupLoad) awaitDeliveries(ctx context.Context) error {
 	})
 }
 
-func (l *groupLoad) recordDuration(ctx context.Context, name string, work func(context.Context) error) error {
-	return l.withProfiles(name, func() error {
-		began := time.Now()
-		if err := work(ctx); err != nil {
-			return err
-		}
-		l.record(row{label: name + ", s", decimals: 1}, time.Since(began).Seconds())
-		return nil
-	})
-}
-
 // recordCPU records the share of a core that the cluster uses during work.
 func (l *groupLoad) recordCPU(ctx context.Context, name string, work func(context.Context) error) error {
 	return l.withProfiles(name, func() error {
@@ -229,19 +218,4 @@ func (l *groupLoad) recordCPU(ctx context.Context, name string, work func(contex
 		l.record(row{label: name + ", CPU time, % of a core"}, 100*float64(after-before)/float64(time.Since(began)))
 		return nil
 	})
-}
-
-func (l *groupLoad) withProfiles(name string, measure func() error) error {
-	profiles, err := l.startProfiles(name)
-	if err != nil {
-		return err
-	}
-	err = measure()
-	for _, p := range profiles {
-		err = cmp.Or(err, p.finish())
-	}
-	if err != nil {
-		return fmt.Errorf("%s: %w", name, err)
-	}
-	return nil
 }

@@ -33,9 +33,14 @@ var comparisons = []comparison{
 	{"kafka", "Replication between two regions", compareReplication},
 	{"nats", "A durable consumer on `ORDERS`", compareDurableConsumers(1)},
 	{"nats-replicated", "A durable consumer on `ORDERS`, three copies", compareDurableConsumers(3)},
+	{"nats-synced", "A lone publisher, with `sync_interval: always`", compareLonePublishers(1)},
+	{"nats-synced-replicated", "A lone publisher, with `sync_interval: always` and three copies", compareLonePublishers(3)},
 	{"groups", "Many consumer groups on three brokers", compareGroups},
 	{"backlog", "Many filtered groups on a backlog", compareBacklogs},
 	{"logs", "Many logs on three brokers", compareLogs},
+	{"slow-disk", "Many busy logs on three brokers, with syncs of 5 ms", compareSlowDisks},
+	{"operations", "Operations, and unusual messages", compareOperations},
+	{"gateway", "Mutual TLS through a gateway", compareGateways},
 	{"steady", "A link at a steady 1,000 events/s", compareSteadyLinks},
 	{"volume", "RocketMQ sends as the log grows", compareVolume},
 	{"engine", "The storage engine, one broker", compareEngine(1)},
@@ -105,7 +110,7 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.IntVar(&o.events, "events", 200_000, "the size of a backlog; the other measurements scale with it")
 	flags.IntVar(&o.volume, "volume", 5_000_000, "the messages that the comparison volume stores between its measurements")
 	flags.IntVar(&o.groups, "groups", 100, "the number of consumer groups in the comparisons groups and backlog")
-	flags.IntVar(&o.logs, "logs", 25, "the number of logs in the comparisons logs and engine-idle")
+	flags.IntVar(&o.logs, "logs", 25, "the number of logs in the comparisons logs, slow-disk and engine-idle")
 	flags.IntVar(&o.queues, "queues", 4, "the number of queues of each of those logs")
 	flags.IntVar(&o.history, "history", 0, "the number of events that each of their parts stores before it is idle")
 	flags.DurationVar(&o.rest, "rest", 30*time.Second, "the time without messages before idle servers are measured")
@@ -117,7 +122,7 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.BoolVar(&o.alone, "alone", false, "leave out RocketMQ's broker, Kafka and plain NATS, and geomq in the engine's comparisons")
 	flags.BoolVar(&o.tls, "tls", false, "use mutual TLS and a users file in the engine's comparisons")
 	flags.StringVar(&o.heap, "heap", "1g", "the heap of each server's JVM; with several comma-separated `sizes`, each is a system of its own")
-	flags.StringVar(&o.profiles, "profiles", "", "write geomq's CPU profile of each measurement to this `directory`")
+	flags.StringVar(&o.profiles, "profiles", "", "write geomq's CPU profile of each measurement to this `directory`, except with TLS")
 	flags.StringVar(&o.dir, "dir", "", "the parent `directory` of the servers' data (default: the temporary directory)")
 	if err := flags.Parse(args); err != nil {
 		return o, err
@@ -141,8 +146,6 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 		return o, errors.New("-groups, -logs and -queues must be at least 1")
 	case o.history < 0 || o.history > o.events:
 		return o, errors.New("-history must be from 0 to -events")
-	case o.tls && o.profiles != "":
-		return o, errors.New("-profiles does not work with -tls")
 	case o.warmUp < 0 || o.volume < 0:
 		return o, errors.New("-warm-up and -volume must not be negative")
 	}

@@ -35,6 +35,9 @@ func (t turn) startProfiles(measurement string) ([]profile, error) {
 	measurement = strings.Trim(measurement, "-")
 	var started []profile
 	for _, node := range t.system.profiled {
+		if node.Config.TLS.RequiresClientCert() {
+			continue
+		}
 		conn, err := net.Dial("tcp", node.Config.Listen.Admin)
 		if errors.Is(err, syscall.ECONNREFUSED) { // the comparison has killed the node
 			continue

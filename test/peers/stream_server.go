@@ -28,7 +28,7 @@ func (o options) streamBinaries() []binary {
 	if o.alone {
 		return o.binaries()
 	}
-	return append(o.binaries(), binary{"Plain NATS", peer, o.geomq})
+	return append(o.binaries(), binary{name: "Plain NATS", role: peer, program: o.geomq})
 }
 
 // startStreamServer starts a region with that many brokers. geomq has two more regions with one broker each, and its client fails
@@ -60,7 +60,11 @@ func startPlainNATS(ctx context.Context, s *session, b binary, brokers int) (str
 	for i := range brokers {
 		name := fmt.Sprint("nats-", i+1)
 		data := filepath.Join(s.dir, name)
-		config := fmt.Appendf(nil, "server_name: %s\nlisten: %q\njetstream {store_dir: %q}\n", name, addresses[i], data)
+		store := fmt.Sprintf("store_dir: %q", data)
+		if b.syncsAlways {
+			store += ", sync_interval: always"
+		}
+		config := fmt.Appendf(nil, "server_name: %s\nlisten: %q\njetstream {%s}\n", name, addresses[i], store)
 		if brokers > 1 {
 			config = fmt.Appendf(config, "cluster {name: plain, listen: %q, routes: [nats://%s]}\n", routes[i], strings.Join(routes, ", nats://"))
 		}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,6 +48,41 @@ func (t turn) throughput(ctx context.Context, messages int, work func() (perSeco
 	for _, w := range workloads {
 		t.record(w.rateRow(), perSecond)
 		t.record(w.cpuRow(), cpu)
+	}
+	return nil
+}
+
+// publishing is like throughput for a function that does not time itself.
+func (t turn) publishing(ctx context.Context, messages int, w workload, publish func() error) error {
+	return t.throughput(ctx, messages, func() (float64, error) {
+		began := time.Now()
+		err := publish()
+		return perSecond(messages, time.Since(began)), err
+	}, w)
+}
+
+func (t turn) recordDuration(ctx context.Context, name string, work func(context.Context) error) error {
+	return t.withProfiles(name, func() error {
+		began := time.Now()
+		if err := work(ctx); err != nil {
+			return err
+		}
+		t.record(row{label: name + ", s", decimals: 2}, time.Since(began).Seconds())
+		return nil
+	})
+}
+
+func (t turn) withProfiles(name string, measure func() error) error {
+	profiles, err := t.startProfiles(name)
+	if err != nil {
+		return err
+	}
+	err = measure()
+	for _, p := range profiles {
+		err = cmp.Or(err, p.finish())
+	}
+	if err != nil {
+		return fmt.Errorf("%s: %w", name, err)
 	}
 	return nil
 }
