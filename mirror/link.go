@@ -95,7 +95,7 @@ type Link struct {
 	ends          endHistory // recent end offsets of the log's origin
 	highestEnd    endSample  // see LinkStatus.End
 	recoveringAt  time.Time  // when the origin reported that it is recovering the log; zero if it is ready or unknown
-	confirmedAt   time.Time  // when a query has last confirmed the Head of the resting session; zero if none has
+	confirmedAt   time.Time  // when the Head was last confirmed during a rest; zero if the session has not rested
 
 	retuned sys.Notifier                   // notified when the session must restart with new settings
 	outbox  atomic.Pointer[positionOutbox] // of the current session
@@ -133,8 +133,9 @@ func (l *Link) Run(ctx context.Context) error {
 	return nil
 }
 
+// stretch returns LinkConfig.Stretch, or 1 if acknowledgements wait for the link.
 func (l *Link) stretch() int {
-	if l.cfg.Stretch == nil {
+	if l.cfg.Stretch == nil || l.confirmRole() != ConfirmLazily {
 		return 1
 	}
 	return l.cfg.Stretch()
@@ -181,7 +182,7 @@ func (l *Link) session(ctx context.Context, path *path, stood func(ReplicaState)
 		Answer: timeout, Pace: &attempts.pace, RoundTrip: l.BriefStatus().RoundTrip, Allowance: allowance,
 		Flushed: l.cfg.Flushed, Confirm: l.confirmRole(), adaptive: tuning.Adaptive && tuning.Codec == Zstd,
 	})}
-	if stretch := l.stretch(); stretch > 1 && l.BriefStatus().Origin && s.machine.cfg.Confirm == ConfirmLazily {
+	if stretch := l.stretch(); stretch > 1 && l.BriefStatus().Origin {
 		s.machine.cfg.Stretch = stretch
 	}
 	s.pool = tuning.Bank

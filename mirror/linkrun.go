@@ -185,6 +185,9 @@ func (r *linkRun) progress() holders.Progress {
 	lag, _ := l.ends.lag(l.status.Applied, time.Now())
 	waitsLocally := l.meter.flow.Unpaid+l.meter.flow.Full > maxLocalWait
 	lastSeen := time.Duration(r.path.lastSeen.Load())
+	if !l.confirmedAt.IsZero() {
+		lastSeen = max(lastSeen, l.confirmedAt.Sub(r.start))
+	}
 	r.resting = l.status.Resting
 	if r.resting {
 		lastSeen = r.now()

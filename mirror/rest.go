@@ -12,8 +12,8 @@ import (
 //
 //   - The source begins a rest with a resting Beat. Any other message that it sends ends the rest, so a new entry leaves at once.
 //   - While the origin ends where the replica does, each answer to a query counts as a heartbeat.
-//   - If an answer shows anything else, the sink sends a wake. Both sides then apply the usual timeouts, so a source that has failed during
-//     the rest is replaced as soon as that matters.
+//   - If an answer shows anything else, or the origin gives none, the sink sends a wake. Both sides then apply the usual timeouts, so a
+//     source that has failed during the rest is replaced.
 //
 // Deletions and retention reach a resting link only with its next heartbeat.
 
@@ -108,6 +108,14 @@ func (l *Link) checkRest(holder geo.Region, ended *Ended, asked time.Time) {
 			l.lastHeartbeat.at = l.confirmedAt
 		}
 	case fromOrigin, ended != nil && ended.Last > l.status.Applied:
+		l.endRest.Notify()
+	}
+}
+
+// wakeIfUnconfirmed ends a rest after a query to the origin has failed, unless the last confirmation is recent.
+func (l *Link) wakeIfUnconfirmed(holder geo.Region) {
+	s := l.BriefStatus()
+	if s.Resting && holder == l.cfg.Holders[0] && time.Since(s.HeadAt) >= 2*l.cfg.Heartbeat {
 		l.endRest.Notify()
 	}
 }

@@ -16,7 +16,15 @@ import (
 type restingWorld struct {
 	observer
 	messages atomic.Int64 // of the link, in both directions
-	paused   atomic.Bool  // no queries are sent
+	silent   atomic.Bool  // queries get no answer
+}
+
+func (r *restingWorld) Ask(ctx context.Context, to geo.Region, request []byte) ([]byte, error) {
+	if r.silent.Load() {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	return r.observer.Ask(ctx, to, request)
 }
 
 func inRestingWorld(t *testing.T, setup func(*world), test func(*restingWorld)) {
@@ -36,9 +44,9 @@ func inRestingWorld(t *testing.T, setup func(*world), test func(*restingWorld)) 
 		defer stop()
 		querying.Go(func() {
 			for sys.Sleep(ctx, time.Second) {
-				if !r.paused.Load() {
-					_ = QueryEnds(ctx, r, "us-east", []*Link{w.link}) // a failure shows in the status
-				}
+				queryCtx, cancel := context.WithTimeout(ctx, 2*time.Second)
+				_ = QueryEnds(queryCtx, r, "us-east", []*Link{w.link}) // a failure shows in the status
+				cancel()
 			}
 		})
 		w.origin.publish(w.rand, 10)
@@ -97,16 +105,39 @@ func TestEntryEndsRestWithoutDelay(t *testing.T) {
 	})
 }
 
-func TestRestingLinkIsNotFreshWithoutAnswers(t *testing.T) {
+func TestRestingLinkLeavesASilentOrigin(t *testing.T) {
 	inRestingWorld(t, nil, func(r *restingWorld) {
 		r.awaitResting(true, 15*time.Second)
-		r.paused.Store(true)
+		r.silent.Store(true)
 		r.net.set(func() { r.net.hole = true })
 		time.Sleep(peerTimeout(time.Second) + time.Millisecond)
 		if r.link.Status().Fresh {
 			t.Error("the head is still fresh")
 		}
-		r.awaitResting(false, 45*time.Second)
+		r.within(5*time.Second, func() string {
+			if r.link.Status().State == StateStreaming {
+				return "the session continues"
+			}
+			return ""
+		})
+	})
+}
+
+func TestHealthyLinkStaysFreshWhileQueriesFail(t *testing.T) {
+	inRestingWorld(t, nil, func(r *restingWorld) {
+		r.awaitResting(true, 15*time.Second)
+		r.silent.Store(true)
+		fresh := 0
+		for range 100 {
+			time.Sleep(time.Second)
+			if r.link.Status().Fresh {
+				fresh++
+			}
+		}
+		if fresh < 75 {
+			t.Errorf("the head was fresh in %d of 100 samples", fresh)
+		}
+		r.wantOneSession()
 	})
 }
 

@@ -285,6 +285,9 @@ func (s *sinkSession) publish() {
 		l.lastHeartbeat.update(head, s.headAt, s.start, l.cfg.Heartbeat)
 	}
 	l.status.Resting = s.machine.rest.resting
+	if l.status.Resting && s.headAt.After(l.confirmedAt) {
+		l.confirmedAt = s.headAt
+	}
 	l.status.HeadAt = s.headAt
 	l.status.Head = head
 	l.status.Fresh = fresh

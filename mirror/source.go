@@ -185,7 +185,7 @@ func (s *Source) headed(extent geo.Extent, deletions []geo.Deletion) []Action {
 	switch {
 	case extent.Last >= s.looked:
 		s.completeAt = s.now
-	case s.now-s.completeAt >= tailTimeout:
+	case s.now-s.completeAt >= tailTimeout && !s.rest.woken:
 		return s.refuse(nil, CauseAhead, fmt.Sprintf("%s ends at %d in %s, but %d was sent from it: it has lost its tail", s.hello.Log, extent.Last, s.held.Region, s.looked))
 	default: // the log's leader may not have stored the last entries sent yet
 		extent.Last = s.looked

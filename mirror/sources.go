@@ -42,8 +42,8 @@ type Sources struct {
 	Purged func(context.Context, geo.CommitLog) bool
 	// Flushed reports whether a local log's entries are synced to disk. If it is nil, they are assumed not to be.
 	Flushed func(geo.CommitLog) bool
-	// Progress, if not nil, receives the position of each replica whenever its sink reports it, and at least once per
-	// heartbeat. It must not block.
+	// Progress, if not nil, receives the position of each replica whenever its sink reports it, which is at least once per
+	// heartbeat unless the link rests. It must not block.
 	Progress func(Progress)
 	// Watches, if not nil, reports whether Progress needs each heartbeat of a log's links, which then never rest.
 	Watches func(geo.CommitLog) bool

@@ -201,7 +201,7 @@ func (l *Link) BriefStatus() LinkStatus {
 	if l.confirmedAt.After(status.HeadAt) {
 		status.HeadAt = l.confirmedAt
 	}
-	if l.status.Resting || !l.confirmedAt.IsZero() { // the machine's clock advances only with its ticks
+	if !l.confirmedAt.IsZero() { // the machine's clock advances only with its ticks
 		status.Fresh = time.Since(status.HeadAt) <= peerTimeout(l.cfg.Heartbeat)
 	}
 	status.Flow = l.meter.now()

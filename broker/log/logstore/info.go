@@ -28,7 +28,7 @@ func (s *Store) Info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo,
 	return s.infoOf(&state)
 }
 
-// state returns the state of a part according to its leader.
+// state returns the current state of a part.
 func (s *Store) state(ctx context.Context, id geo.CommitLog) (engine.State, error) {
 	if state, leads := s.ledState(id); leads && ctx.Err() == nil {
 		return state, nil

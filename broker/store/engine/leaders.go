@@ -138,10 +138,10 @@ func (e *Engine) readAtKnownLeader(ctx context.Context, c *call) (reply, error) 
 	defer cancel()
 	if r, _ := e.replica(c.Shard); r != nil && r.canAnswer(&c.Query) {
 		state, err := r.awaitCurrent(ctx)
-		if err == nil {
+		if err == nil && r.canAnswer(&c.Query) { // the part may have changed meanwhile
 			return r.reply(&c.Query, state)
 		}
-		if !errors.Is(err, errLagging) {
+		if err != nil && !errors.Is(err, errLagging) {
 			return reply{}, err
 		}
 	}

@@ -45,7 +45,7 @@ type Result struct {
 	Damaged geo.Ranges `json:",omitzero"`
 }
 
-// State is the state of a part at its leader. Its map and its slices must not be modified.
+// State is the current state of a part. Its map and its slices must not be modified.
 type State struct {
 	// Info has no Edits.
 	shard.Info

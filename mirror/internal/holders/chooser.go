@@ -47,7 +47,8 @@ type Config struct {
 	NoQueries bool
 	// IdleTimeout is how long a session may receive nothing before it is considered lost.
 	IdleTimeout time.Duration
-	// ExtraGrace is added to the time in which the origin must respond. The attempts of many links wait for each other.
+	// ExtraGrace is added to the time in which the origin must respond, until a session has streamed. The first attempts of many
+	// links wait for each other.
 	ExtraGrace time.Duration
 }
 
@@ -186,6 +187,7 @@ func (c *Chooser) progress(now time.Duration, p Progress) {
 
 // startStreaming records that the current session has started streaming.
 func (c *Chooser) startStreaming(now time.Duration, p Progress) {
+	c.cfg.ExtraGrace = 0
 	c.streaming = true
 	c.halted = false
 	c.stalled = never

@@ -156,7 +156,7 @@ func ends(d *group.Definition, life uint64) bool {
 
 func compareNames(d, e *group.Definition) int { return strings.Compare(d.Name, e.Name) }
 
-// watcher is signalled when the definition or an assignment of a group changes that concerns it.
+// watcher is signalled when a group that concerns it gets another definition, assignment, or members in another region.
 type watcher struct {
 	// concerns is called with Positions.mu held.
 	concerns func(*group.Definition) bool
@@ -322,15 +322,15 @@ func (pos *Positions) merge(s Share, own bool) {
 	}
 	known.Evidence = evidence
 	turn := known.Turn
+	otherMembers := !own && !slices.Equal(known.Members, s.Members)
 	known.Progress = known.Merge(s.Progress)
 	known.Members, known.Backlog = s.Members, s.Backlog
-	if known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) { // all regions already assume the first assignment
-		if d := pos.definitions[s.Group]; d != nil { // otherwise Define announces it
-			pos.announce(d)
-		}
-		if own {
-			pos.urgent.Notify()
-		}
+	reassigned := known.Turn != turn && (turn.Region != "" || known.Turn.Number > 0) // all regions already assume the first assignment
+	if d := pos.definitions[s.Group]; d != nil && (reassigned || otherMembers) {     // without a definition, Define announces it
+		pos.announce(d)
+	}
+	if reassigned && own {
+		pos.urgent.Notify()
 	}
 	pos.dirty.Notify()
 }

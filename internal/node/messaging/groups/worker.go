@@ -14,6 +14,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/geo/group"
+	"geomq/geo/states"
 	"geomq/internal/node/messaging/groups/deadletters"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/sys"
@@ -99,7 +100,7 @@ func (c *Coordinator) Work(ctx context.Context, log *logs.Log) {
 	var quietUntil time.Time
 	for all := true; ctx.Err() == nil; {
 		if all {
-			quietUntil = time.Now().Add(w.Store.UntilIdleTick(quietInterval))
+			quietUntil = time.Now().Add(w.untilQuietRound())
 		}
 		reconfigured := w.Reconfigured()
 		definitions := c.Positions.Definitions()
@@ -162,6 +163,17 @@ func (w *logWorker) quiet() bool {
 	busy := func(c *consumer) bool { return !c.events.idle && c.needsRounds() }
 	healthy := w.log.known && len(w.log.silent) == 0
 	return healthy && w.log.written != nil && !slices.ContainsFunc(w.states, busy)
+}
+
+// untilQuietRound returns the time until the next full round of a quiet log. Nothing signals that a drained region has stopped, so a node
+// with many logs may wait longer only while all regions are up.
+func (w *logWorker) untilQuietRound() time.Duration {
+	for _, decision := range w.log.states {
+		if decision.State != states.Up {
+			return sys.UntilTick(quietInterval)
+		}
+	}
+	return w.Store.UntilIdleTick(quietInterval)
 }
 
 // interval returns the time between full rounds.

@@ -10,8 +10,12 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// maxQueries limits the queries to one region that recoveries have in flight. If a thousand logs asked at once, all would time out.
-const maxQueries = 64
+const (
+	// maxQueries limits the queries to one region that recoveries have in flight. If a thousand logs asked at once, all would time out.
+	maxQueries = 64
+	// maxQueryTime allows for a search for holes, and the brief query that follows its failure.
+	maxQueryTime = 2 * logs.SlowQueryTimeout
+)
 
 // queryLimit admits the queries to one region.
 type queryLimit struct {
@@ -36,7 +40,7 @@ func (l *queryLimit) run(ctx context.Context, region geo.Region, query func() an
 	}
 	defer func() { <-l.inFlight }()
 	a := query()
-	if !a.failed {
+	if a.isResponse() {
 		l.answeredAt.Store(new(time.Now()))
 	}
 	return a
@@ -45,5 +49,5 @@ func (l *queryLimit) run(ctx context.Context, region geo.Region, query func() an
 // isBusy reports whether queries wait for their turn, although the region is answering.
 func (l *queryLimit) isBusy() bool {
 	answeredAt := l.answeredAt.Load()
-	return len(l.inFlight) == maxQueries && answeredAt != nil && time.Since(*answeredAt) < logs.QueryTimeout
+	return len(l.inFlight) == maxQueries && answeredAt != nil && time.Since(*answeredAt) < maxQueryTime
 }

@@ -275,6 +275,7 @@ func (rec *recovery) wait(ctx context.Context, step machine.Wait) machine.Event 
 	case a := <-rec.answers:
 		q := rec.queries[a.region]
 		q.inFlight = false
+		q.responded = q.responded || a.isResponse()
 		if a.failed && time.Since(q.began) >= q.timeout() {
 			q.timeouts++
 		}
@@ -292,7 +293,8 @@ func (rec *recovery) wait(ctx context.Context, step machine.Wait) machine.Event 
 // countWait adds to rec.waited, unless a region has not had the chance to answer because it is busy with the queries of other logs.
 func (rec *recovery) countWait(regions []geo.Region, began time.Time) {
 	isQueued := func(region geo.Region) bool {
-		return rec.queries[region].inFlight && rec.origin.manager.queryLimitOf(region).isBusy()
+		q := rec.queries[region]
+		return q.inFlight && !q.responded && rec.origin.manager.queryLimitOf(region).isBusy()
 	}
 	if !slices.ContainsFunc(regions, isQueued) {
 		// A timer that fires much too late means that this process was stalled, and its queries with it.
@@ -349,17 +351,18 @@ func replyEvent(region geo.Region, s mirror.HolderState) machine.Response {
 
 // query is the state of the queries to one region.
 type query struct {
-	began    time.Time
-	inFlight bool
-	sent     int // number of queries sent
-	timeouts int // number of queries that timed out
+	began     time.Time
+	inFlight  bool
+	responded bool // the region has responded to any of them
+	sent      int  // number of queries sent
+	timeouts  int  // number of queries that timed out
 }
 
 // backoff returns the delay before the next query. Regions often start together, so the first delays are short.
 func (q query) backoff() time.Duration { return min(queryInterval/8<<min(q.sent, 3), queryInterval) }
 
 // timeout returns the timeout of the query. Every other one is longer, up to logs.SlowQueryTimeout. The short ones in
-// between detect a healed partition quickly.
+// between detect a healed partition quickly, unless ask lengthens them for a node with many logs.
 func (q query) timeout() time.Duration {
 	if q.timeouts%2 == 0 {
 		return logs.QueryTimeout
@@ -373,4 +376,9 @@ type answer struct {
 	event  machine.Event
 	failed bool // the query was not fully answered
 	purged bool // the region knows of deletions that were made without this origin
+}
+
+func (a answer) isResponse() bool {
+	_, ok := a.event.(machine.Response)
+	return ok
 }
