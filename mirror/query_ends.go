@@ -98,9 +98,7 @@ func ageOf(e *entry.Entry) *time.Duration {
 func QueryEnds(ctx context.Context, a Querier, to geo.Region, links []*Link) error {
 	for chunk := range slices.Chunk(links, maxEndsPerQuery) {
 		if err := queryEnds(ctx, a, to, chunk); err != nil {
-			for _, l := range links {
-				l.wakeIfUnconfirmed(to)
-			}
+			wakeIfSilent(to, links)
 			return err
 		}
 	}

@@ -12,7 +12,7 @@ import (
 //
 //   - The source begins a rest with a resting Beat. Any other message that it sends ends the rest, so a new entry leaves at once.
 //   - While the origin ends where the replica does, each answer to a query counts as a heartbeat.
-//   - If an answer shows anything else, or the origin gives none, the sink sends a wake. Both sides then apply the usual timeouts, so a
+//   - If an answer shows anything else, or the origin is silent on all links, the sink sends a wake. Both sides then apply the usual timeouts, so a
 //     source that has failed during the rest is replaced.
 //
 // Deletions and retention reach a resting link only with its next heartbeat.
@@ -112,10 +112,23 @@ func (l *Link) checkRest(holder geo.Region, ended *Ended, asked time.Time) {
 	}
 }
 
-// wakeIfUnconfirmed ends a rest after a query to the origin has failed, unless the last confirmation is recent.
-func (l *Link) wakeIfUnconfirmed(holder geo.Region) {
-	s := l.BriefStatus()
-	if s.Resting && holder == l.cfg.Holders[0] && time.Since(s.HeadAt) >= 2*l.cfg.Heartbeat {
+// wakeIfSilent ends the rests of links after a query to their origin has failed. If any link has heard it recently, it is only busy, and
+// waking all of them would add to its load.
+func wakeIfSilent(holder geo.Region, links []*Link) {
+	var resting []*Link
+	for _, l := range links {
+		s := l.BriefStatus()
+		if !s.Origin || s.From != holder {
+			continue
+		}
+		if time.Since(s.HeadAt) < 2*l.cfg.Heartbeat {
+			return
+		}
+		if s.Resting {
+			resting = append(resting, l)
+		}
+	}
+	for _, l := range resting {
 		l.endRest.Notify()
 	}
 }
