@@ -7,6 +7,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -226,12 +227,14 @@ func TestClientsMayNotResetConsumers(t *testing.T) {
 	if err := errOf(origin.MakeConsumer(deadline(t), billing)); err != nil {
 		t.Fatal(err)
 	}
-	c, errs := plainClient(t, b)
-	subject := fmt.Sprintf("$JS.API.CONSUMER.RESET.%s.%s", origin.ID().Stream(), billing.Name)
-	if err := c.PublishMsg(&nats.Msg{Subject: subject, Reply: "x", Data: []byte("{}")}); err != nil {
-		t.Fatal(err)
+	c, _ := plainClient(t, b)
+	for _, prefix := range []string{"$JS.API.", "$JS.us-east.API."} {
+		subject := fmt.Sprintf("%sCONSUMER.RESET.%s.%s", prefix, origin.ID().Stream(), billing.Name)
+		answer, err := c.RequestWithContext(deadline(t), subject, []byte("{}"))
+		if err != nil || !strings.Contains(string(answer.Data), "cannot be reset") {
+			t.Errorf("%s is answered by %v, %v", subject, answer, err)
+		}
 	}
-	refused(t, subject, errs)
 }
 
 func TestPositionConsumerKeepsPendingMessages(t *testing.T) {

@@ -88,7 +88,7 @@ func (v virtualBroker) Intercept(name string) (pullPrefix string, err error) {
 	if v.b.cfg.clustered() {
 		return v.b.gate.PullPrefix(), v.b.gate.Intercept(name)
 	}
-	return jsapi.Prefix + jsapi.NextEndpoint, v.b.gate.Intercept(name)
+	return jsapi.Prefix + jsapi.NextEndpoint, nil
 }
 
 // holdPulls makes a server that is about to start hold the pull and API requests that geomq serves.

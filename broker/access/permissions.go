@@ -10,7 +10,7 @@ import (
 // secret subjects.
 
 // resetsConsumers is an endpoint that each consumer serves itself, in account APP. A group's position is shared by all
-// regions, so it must be reset through geomq. Requests for a virtual stream are mapped to jsapi.VirtualReset first.
+// regions, so it must be reset through geomq. Clients' requests are mapped to jsapi.VirtualReset first.
 const resetsConsumers = "CONSUMER.RESET.>"
 
 // Permissions alone cannot protect these endpoints. JetStream publishes stored messages and responses to any reply

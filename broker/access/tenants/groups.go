@@ -30,6 +30,8 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		switch {
 		case caller.Account != datadir.AppAccount:
 			s.forward(m, endpoint)
+		case r.Verb == jsapi.VirtualReset:
+			s.refuse(m, refuseReset(r.Stream))
 		case r.Creates() && caller.User != access.Agent && isGroup(r.Stream, r.Name):
 			s.bind(m, groups, r.Stream, r.Name)
 		default:
@@ -54,6 +56,10 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 		m.Sub = sub
 		handle(m)
 	}, s.api.System.Flush()
+}
+
+func refuseReset(stream string) *server.ApiError {
+	return Refuse("the consumers of %s cannot be reset; reset one on the log's name, or use geomq group reset", stream)
 }
 
 // bind answers with the group's consumer if it delivers messages the way the request expects.

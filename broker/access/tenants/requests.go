@@ -74,7 +74,7 @@ func (t *Teams) answer(m *nats.Msg, endpoint string, caller server.ClientInfo) {
 	if names, isReset := strings.CutPrefix(endpoint, "CONSUMER.RESET."); isReset {
 		// A consumer on one of the team's own streams has received the request too, and answers it.
 		if stream, _, _ := strings.Cut(names, "."); IsInternal(stream) && FromClient(caller) {
-			t.respond(m, nil, Refuse("the consumers of %s cannot be reset; reset one on the log's name, or use geomq group reset", stream))
+			t.respond(m, nil, refuseReset(stream))
 		}
 		return
 	}

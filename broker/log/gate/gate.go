@@ -61,7 +61,7 @@ type Gate struct {
 	// suspended counts the calls of Suspend for each topic. Its mapping then blocks it, whatever spread says.
 	suspended map[geo.Topic]int
 	routers   []*keyRouter // route messages to queues by a header
-	// virtual are the names of virtual streams.
+	// virtual are the streams of Intercept.
 	virtual map[string]bool
 	// withheld are the streams that clients may not read, and withheldWhy the reason.
 	withheld    []string
@@ -172,7 +172,7 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 		return err
 	}
 	for name := range g.virtual {
-		if err := g.intercept(s, name); err != nil {
+		if err := g.redirectPulls(s, name); err != nil {
 			return err
 		}
 	}

@@ -42,11 +42,13 @@ func (g *Gate) redirectConsumerAPI(s *server.Server) error {
 	if err != nil {
 		return err
 	}
-	// One mapping serves the resets of all virtual streams, because each of Raft's messages is compared with every mapping.
 	for _, endpoint := range slices.Concat(jsapi.ConsumerEndpoints, []string{jsapi.VirtualReset + ".>"}) {
 		if err := system.AddMapping(jsapi.Prefix+endpoint, g.ProtectedAPI()+endpoint); err != nil {
 			return fmt.Errorf("redirect the requests for consumers: %w", err)
 		}
+	}
+	if err := g.redirect(s, "CONSUMER.RESET.>", jsapi.Prefix+jsapi.VirtualReset+".>"); err != nil {
+		return fmt.Errorf("redirect the resets of consumers: %w", err)
 	}
 	return nil
 }
@@ -68,34 +70,30 @@ func (g *Gate) PullPrefix() string {
 	return "GEOMQ.API.PULL." + g.cfg.Token("pulls at "+g.cfg.Name) + "."
 }
 
-// Intercept redirects the API requests for a virtual stream to ProtectedAPI, and in a cluster its pull requests to PullPrefix.
-// Resets arrive there as jsapi.VirtualReset.
+// Intercept redirects the pull requests for a virtual stream to PullPrefix. Only a broker of a cluster needs that.
 func (g *Gate) Intercept(name string) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.virtual[name] = true
-	return g.intercept(g.cfg.Server(), name)
+	return g.redirectPulls(g.cfg.Server(), name)
 }
 
-func (g *Gate) intercept(s *server.Server, name string) (err error) {
-	defer func() {
-		if err != nil {
-			err = fmt.Errorf("intercept the requests for stream %s: %w", name, err)
-		}
-	}()
-	reset := jsapi.VirtualReset + "." + name + ".>"
+func (g *Gate) redirectPulls(s *server.Server, name string) error {
+	pulls := jsapi.NextEndpoint + name + ".>"
+	if err := g.redirect(s, pulls, g.PullPrefix()+name+".>"); err != nil {
+		return fmt.Errorf("intercept the requests for stream %s: %w", name, err)
+	}
+	return nil
+}
+
+// redirect maps an endpoint of account APP, with and without the domain. Each message of that account is compared with every mapping.
+func (g *Gate) redirect(s *server.Server, endpoint, destination string) error {
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {
 		return err
 	}
 	for _, prefix := range []string{jsapi.Prefix, "$JS." + g.cfg.Cluster + ".API."} {
-		if err := app.AddMapping(prefix+"CONSUMER.RESET."+name+".>", jsapi.Prefix+reset); err != nil {
-			return err
-		}
-		if !g.cfg.Clustered {
-			continue
-		}
-		if err := app.AddMapping(prefix+jsapi.NextEndpoint+name+".>", g.PullPrefix()+name+".>"); err != nil {
+		if err := app.AddMapping(prefix+endpoint, destination); err != nil {
 			return err
 		}
 	}

@@ -95,7 +95,7 @@ func (g *Gate) removeMappings(app *server.Account, old, kept []Mapping) {
 			removed = app.RemoveMapping(m.Source) || removed
 		}
 	}
-	if removed && g.overridesDomain() {
+	if removed {
 		_ = g.domainLast(app) // cannot fail: the mappings are unchanged
 	}
 }

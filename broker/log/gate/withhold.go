@@ -105,15 +105,7 @@ func (g *Gate) withhold(app *server.Account) error {
 			return fmt.Errorf("withhold %s from clients: %w", stream, err)
 		}
 	}
-	if !g.overridesDomain() {
-		return nil
-	}
 	return g.domainLast(app)
-}
-
-// overridesDomain reports whether some of the Gate's mappings must precede the server's own. The caller must hold g.mu.
-func (g *Gate) overridesDomain() bool {
-	return len(g.withheld) > 0 || len(g.heldReads) > 0 || len(g.virtual) > 0
 }
 
 // domainLast moves the server's own mappings for domain-qualified requests after geomq's more specific ones. The server

@@ -60,7 +60,7 @@ func isConsumerEndpoint(endpoint string) bool {
 	return slices.ContainsFunc(ConsumerEndpoints, func(pattern string) bool { return geo.Topic(pattern).Matches(endpoint) })
 }
 
-// VirtualReset replaces the verb CONSUMER.RESET in a client's request for a virtual stream. Clients may not publish with
+// VirtualReset replaces the verb CONSUMER.RESET in a client's request, so that only geomq can answer it. Clients may not publish with
 // that verb, and their permissions are checked after the mapping.
 const VirtualReset = "CONSUMER.REWIND"
 
