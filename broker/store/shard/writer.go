@@ -52,6 +52,8 @@ type batch struct {
 	after   []func(error)
 	// counted is the part of data that is included in Writer.queued.
 	counted int
+	// imported is the part of data that consists of stored chunks.
+	imported int
 	// hasLazy is set if it has a record of which Config.Lazy defers the sync, and mustSync if it has another one.
 	hasLazy, mustSync bool
 }
@@ -193,6 +195,9 @@ func (w *Writer) add(k kind, part uint64, payload []byte) { w.addLazy(k, part, p
 func (w *Writer) addLazy(k kind, part uint64, payload []byte, lazy bool) {
 	b := w.open()
 	b.add(k, part, payload)
+	if k == kindImport {
+		b.imported += len(payload)
+	}
 	b.running = nil
 	b.note(lazy)
 }
@@ -243,6 +248,9 @@ func (s *Shard) Propose(limit int) []byte {
 	b := w.batches[w.inFlight]
 	w.inFlight++
 	s.mu.Unlock()
+	if b.imported > len(b.data)/2 { // chunks are compressed already
+		return slices.Clone(b.data)
+	}
 	if cap(w.compressed) > maxScratch {
 		w.compressed = nil
 	}
