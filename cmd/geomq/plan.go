@@ -34,9 +34,6 @@ func newPlan(a *app) *cobra.Command {
 data would be lost with a region, and how long it takes to rebuild one. No node
 is contacted.
 
-The disk space is that for messages which do not compress. JSON events take
-about a sixth of it.
-
 --logs, --queues and --groups add to the memory. With --copies 3, they also give
 the cost of an idle cluster. --rate is the total of all logs, and the figures
 for a link assume that one link carries all of it.
@@ -151,6 +148,9 @@ func planLines(out term.Output, p *plan.Plan, l *planFlags) []string {
 	s.pair("compression", "%.1f times smaller in steady state, %.1f times during catch-up%s", p.Steady, p.Behind, measured(l))
 	s.title(term.Strong, "Disk")
 	s.pair("each broker", "%s for %s, including 10 %% free space", term.Bytes(uint64(p.Disk)), configs.Duration(p.Retention))
+	if p.CompressedDisk < p.Disk {
+		s.pair("with compression", "%s%s", term.Bytes(uint64(p.CompressedDisk)), measured(l))
+	}
 	if l.Copies > 1 {
 		s.pair("each region", "%s on %d brokers", term.Bytes(uint64(p.Region)), l.Copies)
 	}
@@ -254,7 +254,7 @@ func planDocument(p *plan.Plan, l *planFlags) map[string]any {
 		"link": both(p.Link), "out": both(p.Out), "in": both(p.In),
 		"compression": map[string]float64{"steady": rounded(p.Steady, 2), "catch_up": rounded(p.Behind, 2)},
 		"disk_bytes":  p.Disk, "region_disk_bytes": p.Region, "retention_seconds": p.Retention.Seconds(), "credit_bytes": p.Credit,
-		"memory_bytes": rounded(p.Memory, 0),
+		"memory_bytes": rounded(p.Memory, 0), "compressed_disk_bytes": p.CompressedDisk,
 		"rebuild": map[string]float64{
 			"own_log_seconds": rounded(p.Rebuild.OwnSeconds, 0), "all_logs_seconds": rounded(p.Rebuild.AllSeconds, 0), "bandwidth": rounded(p.Rebuild.Bandwidth, 0),
 		},

@@ -53,6 +53,8 @@ type Plan struct {
 	// Disk is the file system size per broker, including the free space reserved by disk.stop_replicas. Region is the
 	// total per region.
 	Disk, Region configs.Bytes
+	// CompressedDisk is like Disk, if the stored messages compress as expected.
+	CompressedDisk configs.Bytes
 	// Memory is the memory per broker in bytes.
 	Memory float64
 	// Idle is nil unless the brokers form a cluster.
@@ -103,6 +105,11 @@ const (
 	minBatchedRate = 2000
 	// catchUpRatio is the compression of JSON events during catch-up: 500 bytes to 64 in geomq bench tuning.
 	catchUpRatio = 7.8
+	// chunkRatio is the compression of JSON events in stored chunks: 505 bytes to 83. See docs/design/storage.md.
+	chunkRatio = 6.1
+	// A link is busy if its log fills a chunk within chunkLinger. It then waits for the stored chunks, and sends those.
+	chunkBytes  = 256 << 10
+	chunkLinger = 20 * time.Millisecond
 	// creditUtilization is the share of the credit that is in flight. With 4 MiB, a link reached 65 % of the
 	// theoretical maximum at 80 ms and 70 % at 200 ms in geomq bench tuning.
 	creditUtilization = 0.65
@@ -144,10 +151,14 @@ func New(l Load) (*Plan, error) {
 		return nil, err
 	}
 	p := &Plan{Steady: l.Compression, Behind: l.Compression}
+	raw := float64(l.Size) + wireOverhead
+	busy := l.Confirm == 0 && l.Rate*raw*chunkLinger.Seconds() >= chunkBytes
 	if l.Compression == 0 {
 		p.Steady, p.Behind = steadyRatio(l.Rate), catchUpRatio
+		if busy {
+			p.Steady = min(p.Steady, chunkRatio)
+		}
 	}
-	raw := float64(l.Size) + wireOverhead
 	faster := 1 + l.Outage.Seconds()/l.CatchUp.Seconds() // the backlog plus new messages
 	sent := raw / (1 - l.Loss)                           // with retransmissions
 	p.Link = Bandwidth{l.Rate * sent / p.Steady, l.Rate * faster * sent / p.Behind}
@@ -168,6 +179,8 @@ func New(l Load) (*Plan, error) {
 	kept := l.Rate * float64(l.Writers) * p.Retention.Seconds() * (float64(l.Size) + storeOverhead)
 	p.Disk = configs.Bytes(math.Ceil(kept / (1 - freePart)))
 	p.Region = p.Disk * configs.Bytes(l.Copies)
+	storedRatio := max(p.Behind*chunkRatio/catchUpRatio, 1)
+	p.CompressedDisk = configs.Bytes(math.Ceil(float64(p.Disk) / storedRatio))
 
 	retained := l.Rate * p.Retention.Seconds()
 	p.Memory = brokerMemory(l)
@@ -175,7 +188,11 @@ func New(l Load) (*Plan, error) {
 	p.Rebuild = rebuild(l, retained, p.Behind)
 
 	p.Credit, p.Set = credit(l.Rate * faster * raw * l.RTT.Seconds() / creditUtilization)
-	p.Lost = l.Rate * (l.RTT/2 + replicationLatency).Seconds()
+	lag := l.RTT/2 + replicationLatency
+	if busy {
+		lag += chunkLinger
+	}
+	p.Lost = l.Rate * lag.Seconds()
 	p.LostCutOff = l.Rate * l.Outage.Seconds()
 	if l.Regions == 1 { // no replication and no other copy
 		p.Out, p.Link = Bandwidth{}, Bandwidth{}

@@ -50,6 +50,25 @@ func TestPlanValues(t *testing.T) {
 	}
 }
 
+func TestCompressedDisk(t *testing.T) {
+	for compression, want := range map[float64]float64{0: 6.1, 1: 1, 3.9: 3.05} {
+		l := sampleLoad()
+		l.Compression = compression
+		p := planned(t, l)
+		if got := float64(p.Disk) / float64(p.CompressedDisk); math.Abs(got-want) > 0.01 {
+			t.Errorf("with --compression %g, the disk is %.2f times smaller, not %g", compression, got, want)
+		}
+	}
+}
+
+func TestBusyLinkWaitsForChunks(t *testing.T) {
+	l := sampleLoad()
+	l.Rate, l.Compression = 50_000, 0
+	if p := planned(t, l); math.Abs(p.Lost-3500) > 1 || p.Steady != chunkRatio {
+		t.Errorf("%g messages are lost, and the compression is %g", p.Lost, p.Steady)
+	}
+}
+
 func TestPlanYAML(t *testing.T) {
 	far := sampleLoad()
 	far.RTT, far.Outage, far.Size = 300*time.Millisecond, 30*time.Hour, 4096
