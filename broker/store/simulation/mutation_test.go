@@ -48,7 +48,7 @@ var rare = []mutant{
 	{"a vote is not synced", "consensus/loop.go", "rd.MustSync || changesMembers", "len(rd.Entries) > 0 || changesMembers", "VoteSurvivesAPowerCut"},
 	{"a change of the members is applied without a sync", "consensus/loop.go", "rd.MustSync || changesMembers", "rd.MustSync", "AppliedChangeOfMembersSurvivesAPowerCut"},
 	{"entries are applied before they are stored", "consensus/loop.go", "m.Writer() != nil && !changesMembers && len(committed) > 0 && isBefore(committed, rd.Entries)", "!changesMembers && len(committed) > 0", "FollowerStoresACommittedEntryBeforeItAppliesIt"},
-	{"a snapshot is acknowledged before it is durable", "shard/catchup.go", "s.changed.Notify()\n\treturn s.Checkpoint()", "s.checkpointDue = true\n\treturn nil", "CrashBetweenSnapshotAndHardState"},
+	{"a snapshot is acknowledged before it is durable", "shard/catchup.go", "s.mu.Unlock()\n\treturn s.Checkpoint()", "s.mu.Unlock()\n\ts.checkpointDue = true\n\treturn nil", "CrashBetweenSnapshotAndHardState"},
 	{"an old answer confirms a later read", "consensus/leader.go", "round.number <= number && round.index == 0", "number > 0 && round.index == 0", "StaleLeaderConfirmsNoRead"},
 	{"a catch-up compares holes despite damage", "shard/catchup.go", "ownDamage)) > 0 {", "ownDamage)) < 0 {", "CatchUpWaitsForDamageThatMayHideADeletion"},
 	{"a repair may come from a peer that is behind", "shard/transfer.go", "s.applied.Index >= r.MinApplied && ", "", "RepairFromALaggingPeerRevivesNothing"},
