@@ -96,6 +96,7 @@ func (s *session) launch(ctx context.Context, b binary, o lab.Options, configure
 	d.pause = s.pause
 	if b.role == subject {
 		d.profiled = d.nodes
+		d.adminTLS = d.clientTLS
 	}
 	return d, nil
 }

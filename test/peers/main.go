@@ -122,7 +122,7 @@ func parseOptions(args []string, usage io.Writer) (options, error) {
 	flags.BoolVar(&o.alone, "alone", false, "leave out RocketMQ's broker, Kafka and plain NATS, and geomq in the engine's comparisons")
 	flags.BoolVar(&o.tls, "tls", false, "use mutual TLS and a users file in the engine's comparisons")
 	flags.StringVar(&o.heap, "heap", "1g", "the heap of each server's JVM; with several comma-separated `sizes`, each is a system of its own")
-	flags.StringVar(&o.profiles, "profiles", "", "write geomq's CPU profile of each measurement to this `directory`, except with TLS")
+	flags.StringVar(&o.profiles, "profiles", "", "write geomq's CPU profile of each measurement to this `directory`")
 	flags.StringVar(&o.dir, "dir", "", "the parent `directory` of the servers' data (default: the temporary directory)")
 	if err := flags.Parse(args); err != nil {
 		return o, err

@@ -2,6 +2,7 @@ package main
 
 import (
 	"bufio"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
@@ -17,8 +18,14 @@ import (
 
 // A profile is a CPU profile that a node is recording.
 type profile struct {
-	conn *net.TCPConn
+	conn halfCloser
 	file string
+}
+
+// A halfCloser is a TCP or TLS connection.
+type halfCloser interface {
+	net.Conn
+	CloseWrite() error
 }
 
 var nonWord = regexp.MustCompile(`\W+`)
@@ -35,10 +42,7 @@ func (t turn) startProfiles(measurement string) ([]profile, error) {
 	measurement = strings.Trim(measurement, "-")
 	var started []profile
 	for _, node := range t.system.profiled {
-		if node.Config.TLS.RequiresClientCert() {
-			continue
-		}
-		conn, err := net.Dial("tcp", node.Config.Listen.Admin)
+		conn, err := dial(node.Config.Listen.Admin, t.system.adminTLS)
 		if errors.Is(err, syscall.ECONNREFUSED) { // the comparison has killed the node
 			continue
 		}
@@ -51,9 +55,17 @@ func (t turn) startProfiles(measurement string) ([]profile, error) {
 			return nil, err
 		}
 		name := fmt.Sprintf("%s.%s.%s.%d.pprof", t.session.name, measurement, node.Config.Node, t.round)
-		started = append(started, profile{conn.(*net.TCPConn), filepath.Join(t.session.profiles, name)})
+		started = append(started, profile{conn.(halfCloser), filepath.Join(t.session.profiles, name)})
 	}
 	return started, nil
+}
+
+// dial uses TLS unless config is nil.
+func dial(address string, config *tls.Config) (net.Conn, error) {
+	if config == nil {
+		return net.Dial("tcp", address)
+	}
+	return tls.Dial("tcp", address, config)
 }
 
 // finish ends the recording and saves it. The duration of a measurement is not known in advance, so we close our half of
