@@ -73,9 +73,11 @@ type Broker struct {
 
 	redirects tenants.Redirects // redirects for broadcast logs
 
-	localParts   *publish.LocalParts
-	splitter     *publish.Splitter
-	stopSplitter func() // set when the first server starts
+	localParts *publish.LocalParts
+	// publishBacklog is the size of the publishes that have left the server, and not yet reached a shard.
+	publishBacklog atomic.Int64
+	splitter       *publish.Splitter
+	stopSplitter   func() // set when the first server starts
 
 	// See runUntilClose.
 	tasks       sync.WaitGroup
@@ -115,7 +117,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 	b.store = logstore.New(storeConfig(b))
 	b.memory = backpressure.New(backpressure.Config{
 		Name: cfg.Name, Budget: cfg.Memory, Server: b.server, Locate: tenants.Locate, Stalled: cfg.Stalled, Log: cfg.Log,
-		Queued: b.store.Queued,
+		Queued: func() int64 { return b.publishBacklog.Load() + b.store.Queued() },
 	})
 	b.consumers = newConsumers(ctx, b)
 	b.engine = embedded.New(b.embedded(ctx))

@@ -14,8 +14,7 @@ import (
 	"geomq/internal/testkit/must"
 )
 
-// The server cannot slow down a route, so other brokers' publishes pile up while a leader is busy. If the server closed the
-// leader's connection at max_pending, they would get no reply.
+// Other brokers' publishes pile up while a leader is busy. They must neither stop their route, nor be dropped.
 func TestBusyLeaderAnswersThePublishesOfOtherBrokers(t *testing.T) {
 	t.Parallel()
 	const messages = 100

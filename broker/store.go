@@ -22,7 +22,6 @@ func storeConfig(b *Broker) logstore.Config {
 		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
 	}
 	if b.roster != nil {
-		cfg.App.Connected = b.bufferRoutedPublishes
 		cfg.Roster = b.roster
 		cfg.Copied = b.cfg.Copied
 		cfg.Stalled = b.cfg.Stalled
@@ -33,7 +32,7 @@ func storeConfig(b *Broker) logstore.Config {
 }
 
 func (b *Broker) publishAccess() publish.Broker {
-	return publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue, Local: b.localParts}
+	return publish.Broker{Wire: b.publishWire, Token: b.token, SendQueue: b.sendQueue, Backlog: &b.publishBacklog, Local: b.localParts}
 }
 
 // systemWire connects within the process, which is cheaper than a socket for Raft's few, large messages.
@@ -58,19 +57,6 @@ func (b *Broker) dialInProcess(context.Context) (net.Conn, error) {
 		return s.InProcessConn()
 	}
 	return nil, server.ErrServerNotRunning
-}
-
-// routedPublishes is the size of the publishes that may wait for a shard's leader to read them, unless a memory budget allows more.
-const routedPublishes = 256 << 20
-
-// bufferRoutedPublishes keeps the server from closing a leader's connection at max_pending, which would drop all its publishes without a
-// reply. The server slows down its own clients before that, but not the routes from other brokers.
-func (b *Broker) bufferRoutedPublishes(conn *wire.Conn) error {
-	limit := int64(routedPublishes)
-	if budget := b.cfg.Memory; budget != nil { // each broker slows its producers only at its own share
-		limit = max(limit, 2*int64(b.cfg.Brokers)*budget.Publishes())
-	}
-	return b.engine.RaiseMaxPending(conn.ClientID(), limit)
 }
 
 func (b *Broker) sendQueue() (publish.SendQueue, error) {

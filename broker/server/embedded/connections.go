@@ -9,12 +9,10 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/broker/access"
 	"geomq/broker/server/jsapi"
-	"geomq/broker/server/private"
 	"geomq/broker/server/wire"
 )
 
@@ -77,13 +75,4 @@ func (e *Server) Wire() wire.Config {
 	return wire.Config{
 		URL: e.LocalURL(), User: access.Agent, Password: access.Password(e.cfg.Secret, access.Agent), TLS: e.LocalTLS(), Log: e.cfg.Log,
 	}
-}
-
-// RaiseMaxPending lets at least that many bytes wait for one client of the running server.
-func (e *Server) RaiseMaxPending(clientID uint64, bytes int64) error {
-	s := e.Running()
-	if s == nil {
-		return server.ErrServerNotRunning
-	}
-	return private.RaiseMaxPending(s, clientID, bytes)
 }

@@ -14,15 +14,19 @@ import (
 type Sender struct {
 	app       *server.Account
 	listeners private.Listeners
+	internal  uint64 // the connection that holds the subscriptions of Subscribe
 	queue     private.Sender
 }
 
 // HasInterest reports whether any subscription matches inbox.
 func (s *Sender) HasInterest(inbox string) bool { return s.app.SubscriptionInterest(inbox) }
 
-// HasSubscriber reports whether a subscription matches subject, other than those of one connection.
-func (s *Sender) HasSubscriber(subject []byte, except uint64) bool {
-	return s.listeners.Besides(subject, except)
+// HasSubscriber reports whether a subscription matches subject, other than those of Subscribe.
+func (s *Sender) HasSubscriber(subject []byte) bool { return s.listeners.Besides(subject, s.internal) }
+
+// Subscribe is like the function Subscribe, in the logs' account of the Sender's server.
+func (s *Sender) Subscribe(subject string, handler func(subject, reply, header, body []byte)) (unsubscribe func(), err error) {
+	return private.Subscribe(s.app, subject, handler)
 }
 
 // Bound reports whether there is a subscription to exactly this subject, in this queue group if one is given.
@@ -42,12 +46,19 @@ func NewSender(s *server.Server) (*Sender, error) {
 	if err != nil {
 		return nil, err
 	}
-	listeners, _ := private.ListenersOf(app) // it falls back to the server's own check
+	listeners, err := private.ListenersOf(app)
+	if err != nil {
+		return nil, err
+	}
+	internal, err := listeners.InternalConnection()
+	if err != nil {
+		return nil, err
+	}
 	queue, err := private.NewSender(s, app)
 	if err != nil {
 		return nil, fmt.Errorf("this broker cannot deliver messages to clients: %w", err)
 	}
-	return &Sender{app, listeners, queue}, nil
+	return &Sender{app, listeners, internal, queue}, nil
 }
 
 // Sender returns the Sender of the running server.

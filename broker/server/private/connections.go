@@ -80,19 +80,6 @@ func Conns(s *server.Server) (all []Conn, err error) {
 	return all, nil
 }
 
-// RaiseMaxPending lets at least that many bytes wait for one client, if it is still connected.
-func RaiseMaxPending(s *server.Server, clientID uint64, bytes int64) error {
-	c := Conn{unsafe.Pointer(s.GetClient(clientID))}
-	if err := CheckConns(); err != nil || c.at == nil {
-		return err
-	}
-	connLock.of(c).Lock()
-	defer connLock.of(c).Unlock()
-	limit := connLimit.of(c)
-	*limit = max(*limit, bytes)
-	return nil
-}
-
 // Kind returns server.CLIENT, server.LEAF or server.ROUTER.
 func (c Conn) Kind() int { return *connKind.of(c) }
 

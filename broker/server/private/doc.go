@@ -14,7 +14,7 @@
 //   - listeners.go finds the subscriptions to a subject. SubscriptionInterest also counts wildcards, and names no connection.
 //   - subscribers.go tells the subscriptions of connections from those of streams. Subsz lists all of them for each question.
 //   - connections.go and socket.go read a connection's backlog, and reach its socket. The public API can only disconnect a client.
-//     It cannot slow a producer down, set the congestion control of an accepted link, or raise max_pending for one connection.
+//     It cannot slow a producer down, or set the congestion control of an accepted link.
 //   - queues.go, with hold.go, measures JetStream's queues, and paces the consumers of clients' own streams. They would otherwise have
 //     to be disconnected to keep the memory budget.
 //   - lastid.go checks Nats-Expected-Last-Msg-Id before a message is proposed. Otherwise one wrong header stops all copies of a client's

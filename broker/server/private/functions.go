@@ -54,6 +54,16 @@ func routeMessage(client unsafe.Pointer, account *server.Account, match *server.
 //go:linkname msgParts github.com/nats-io/nats-server/v2/server.(*client).msgParts
 func msgParts(client unsafe.Pointer, data []byte) (header, body []byte)
 
+// traceOf returns the trace of the message that a client is publishing, or nil, and whether the message is only traced.
+//
+//go:linkname traceOf github.com/nats-io/nats-server/v2/server.(*client).isMsgTraceEnabled
+func traceOf(client unsafe.Pointer) (trace unsafe.Pointer, only bool)
+
+// traceDelivery adds a delivery to a trace.
+//
+//go:linkname traceDelivery github.com/nats-io/nats-server/v2/server.(*msgTrace).addEgressEvent
+func traceDelivery(trace, client, subscription unsafe.Pointer, failure string)
+
 // headerValue returns the value of a header as the server reads it, or nil.
 //
 //go:linkname headerValue github.com/nats-io/nats-server/v2/server.sliceHeader

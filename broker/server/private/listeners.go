@@ -79,12 +79,26 @@ func (l *Listeners) Besides(subject []byte, connection uint64) bool {
 	}
 	match := unsafe.Pointer(l.all.MatchBytes(subject))
 	for _, one := range *(*[]unsafe.Pointer)(unsafe.Add(match, l.found)) {
-		client := *(*unsafe.Pointer)(unsafe.Add(one, l.client))
+		client := l.clientOf(one)
 		if client == nil || *(*uint64)(unsafe.Add(client, l.id)) != connection {
 			return true
 		}
 	}
 	return len(*(*[][]unsafe.Pointer)(unsafe.Add(match, l.queued))) > 0
+}
+
+// InternalConnection returns the ID of the connection that holds the account's subscriptions of [Subscribe].
+func (l *Listeners) InternalConnection() (uint64, error) {
+	sub, err := subscribeInternal(l.app, "geomq.unused", func(_, _ unsafe.Pointer, _ *server.Account, _, _ string, _ []byte) {})
+	if err != nil {
+		return 0, err
+	}
+	defer unsubscribeInternal(l.app, sub)
+	return *(*uint64)(unsafe.Add(l.clientOf(sub), l.id)), nil
+}
+
+func (l *Listeners) clientOf(subscription unsafe.Pointer) unsafe.Pointer {
+	return *(*unsafe.Pointer)(unsafe.Add(subscription, l.client))
 }
 
 // Connections returns the IDs of the connections that have subscribed to an inbox: to the subject itself, or with a
@@ -102,7 +116,7 @@ func (l *Listeners) eachClient(inbox string, visit func(client unsafe.Pointer)) 
 	add := func(subscriptions []unsafe.Pointer) {
 		for _, one := range subscriptions {
 			rest, below := bytes.CutPrefix(*(*[]byte)(unsafe.Add(one, l.listed)), []byte(parent))
-			client := *(*unsafe.Pointer)(unsafe.Add(one, l.client))
+			client := l.clientOf(one)
 			if below && string(rest) != ">" && client != nil {
 				visit(client)
 			}

@@ -72,9 +72,6 @@ func start(h *handshake) *Conn {
 // MaxPayload returns the server's limit on headers plus body, in bytes. It is 0 or less if there is none.
 func (c *Conn) MaxPayload() int64 { return c.info.Load().MaxPayload }
 
-// ClientID returns the server's number for the connection.
-func (c *Conn) ClientID() uint64 { return c.info.Load().ClientID }
-
 // Publish copies a message into the write buffer, and blocks while that is full. header is a complete block, which is
 // sent unchanged, or empty. ErrSubject and ErrMaxPayload affect only this message. Any other error is the reason why
 // the Conn was closed.

@@ -15,7 +15,6 @@ const version = "1.0.0"
 // serverInfo has the fields of INFO that this package uses.
 type serverInfo struct {
 	Name         string `json:"server_name"`
-	ClientID     uint64 `json:"client_id"`
 	Headers      bool   `json:"headers"`
 	MaxPayload   int64  `json:"max_payload"`
 	TLSRequired  bool   `json:"tls_required"`

@@ -12,7 +12,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/wire"
-	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/natstest"
 )
 
@@ -228,35 +227,4 @@ func TestConcurrentPublishersKeepTheirOrder(t *testing.T) {
 		}()
 	}
 	await(t, "all messages", complete)
-}
-
-func TestDrainDeliversMessagesInFlight(t *testing.T) {
-	s := startServer(t, nil)
-	c := dial(t, s, wire.Config{})
-	producer := dial(t, s, wire.Config{})
-	release := make(chan struct{})
-	received := 0
-	sub, err := c.Subscribe("a", func(*wire.Msg) {
-		<-release
-		received++
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	ping(t, c)
-	const count = 10
-	for range count {
-		if err := producer.Publish("a", "", nil, nil); err != nil {
-			t.Fatal(err)
-		}
-	}
-	ping(t, producer)
-
-	drained := make(chan error)
-	go func() { drained <- c.Drain(t.Context(), sub) }()
-	must.WaitFor(t, testTimeout, "the end of the subscription", func() bool { return !s.GlobalAccount().SubscriptionInterest("a") })
-	close(release)
-	if err := <-drained; err != nil || received != count {
-		t.Fatalf("received %d of %d messages: %v", received, count, err)
-	}
 }

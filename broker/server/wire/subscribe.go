@@ -1,7 +1,6 @@
 package wire
 
 import (
-	"context"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -37,22 +36,6 @@ func (s *Sub) Unsubscribe() error {
 		return nil
 	}
 	return s.conn.out.control("UNSUB " + strconv.FormatUint(s.sid, 10) + "\r\n")
-}
-
-// Drain ends subscriptions without losing the messages that the server has already sent. It returns after their handlers have. It
-// fails like Ping, and must not be called from a handler.
-func (c *Conn) Drain(ctx context.Context, subs ...*Sub) error {
-	defer func() {
-		for _, sub := range subs {
-			c.subs.remove(sub.sid)
-		}
-	}()
-	for _, sub := range subs {
-		if err := c.out.control("UNSUB " + strconv.FormatUint(sub.sid, 10) + "\r\n"); err != nil {
-			return err
-		}
-	}
-	return c.Ping(ctx)
 }
 
 // subscriptions holds the subscriptions of a connection. A relay has one for each group and part.

@@ -23,6 +23,7 @@ import (
 	"geomq/broker/access"
 	"geomq/broker/log/gate"
 	"geomq/broker/log/part"
+	"geomq/broker/server/embedded"
 	"geomq/broker/server/wire"
 	"geomq/broker/store/publish"
 	"geomq/broker/store/shard"
@@ -130,22 +131,12 @@ func (c *cluster) start(names ...string) {
 	}
 }
 
-// connQueue implements publish.SendQueue. The real one needs a stream, and these servers run without JetStream's own cluster.
-type connQueue struct{ *wire.Conn }
-
-func (connQueue) HasSubscriber([]byte, uint64) bool { return false }
-
-func (q connQueue) Send(inbox, _, reply string, header, body []byte) {
-	_ = q.Publish(inbox, reply, header, body) // its server may have been killed
-}
-
 func (c *cluster) appOf(s *server.Server) publish.Broker {
-	agent := wireOf(s, access.Agent)
-	queue := connQueue{must.Get(wire.Dial(c.ctx, agent()))(c.t)}
+	sender := must.Get(embedded.NewSender(s))(c.t)
 	return publish.Broker{
-		Wire:      agent,
+		Wire:      wireOf(s, access.Agent),
 		Token:     func(purpose string) string { return access.Token(testSecret, purpose) },
-		SendQueue: func() (publish.SendQueue, error) { return queue, nil },
+		SendQueue: func() (publish.SendQueue, error) { return sender, nil },
 	}
 }
 

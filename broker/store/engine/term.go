@@ -201,7 +201,7 @@ func (t *term) update(ctx context.Context, s *publish.Server, known map[geo.Comm
 	}
 	ctx, cancel := context.WithTimeout(ctx, updateTimeout)
 	defer cancel()
-	_ = s.Update(ctx, changed...) // without a connection, the change applies later
+	_ = s.Update(ctx, changed...) // without a running server, the change applies later
 }
 
 // write executes a call under the Writer's lock, and waits for the commit. So does a refusal, because a deposed leader's may be wrong.

@@ -4,7 +4,10 @@ import (
 	"context"
 	"crypto/rand"
 	"fmt"
+	"sync/atomic"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/server/wire"
 	"geomq/geo"
@@ -24,47 +27,49 @@ const (
 
 // Broker gives access to the embedded server.
 type Broker struct {
-	// Wire returns the settings for connecting to the logs' account with geomq's own rights.
+	// Wire returns the settings for the Splitter's connection to the logs' account with geomq's own rights.
 	Wire func() wire.Config
-	// Connected, if not nil, prepares each such connection before it subscribes.
-	Connected func(*wire.Conn) error
 	// Token returns a secret subject token for a purpose, as in gate.Config.
 	Token func(purpose string) string
-	// SendQueue returns the queue for a Server's replies. While it fails, the Server receives no publishes.
+	// SendQueue returns the queue of the running server. While it fails, a Server receives no publishes.
 	SendQueue func() (SendQueue, error)
+	// Backlog, if not nil, counts the bytes that the broker's Servers have received, and not yet passed to their Writers.
+	Backlog *atomic.Int64
 	// Local is shared by the broker's Servers and its Splitter. It may be nil.
 	Local *LocalParts
 }
 
-// SendQueue sends messages in order, in the logs' account. It is implemented by embedded.Sender.
+// SendQueue sends messages in order and receives them, in the logs' account of one server. It is implemented by embedded.Sender.
 //
 // A connection would do, but the server compares each of its messages with all subject mappings. With a single log, that is a tenth
-// of the cost of a publish, and each further log adds mappings.
+// of the cost of a publish, and each further log adds mappings. Copying the publishes to it and parsing them again costs a fifth.
 type SendQueue interface {
 	Send(inbox, subject, reply string, header, body []byte)
-	// HasSubscriber reports whether a subscription matches subject, other than those of one connection.
-	HasSubscriber(subject []byte, except uint64) bool
+	// Subscribe calls handler on the goroutine of each publisher. A call may begin shortly after unsubscribe has returned.
+	Subscribe(subject string, handler func(subject, reply, header, body []byte)) (unsubscribe func(), err error)
+	// HasSubscriber reports whether a subscription matches subject, other than those of Subscribe.
+	HasSubscriber(subject []byte) bool
 }
 
-// awaitSent returns once conn's handlers have received all earlier messages, and the server has taken all replies from the queue.
-func awaitSent(ctx context.Context, conn *wire.Conn, queue SendQueue) error {
+// awaitSent returns once the server has taken all earlier messages from the queue.
+func (b Broker) awaitSent(ctx context.Context, queue SendQueue) error {
 	inbox := internalPrefix + rand.Text()
-	received := sys.NewSignal()
-	if _, err := conn.Subscribe(inbox, func(*wire.Msg) { received.Notify() }); err != nil {
+	var received atomic.Bool
+	unsubscribe, err := queue.Subscribe(inbox, func(_, _, _, _ []byte) { received.Store(true) })
+	if err != nil {
 		return err
 	}
-	if err := conn.Ping(ctx); err != nil {
-		return err
-	}
+	defer unsubscribe()
 	queue.Send(inbox, "", "", nil, nil)
-	select {
-	case <-received:
-		return nil
-	case <-conn.Done():
-		return conn.Err()
-	case <-ctx.Done():
-		return context.Cause(ctx)
+	for !received.Load() {
+		if current, _ := b.SendQueue(); current != queue {
+			return server.ErrServerNotRunning
+		}
+		if !sys.Sleep(ctx, time.Millisecond) {
+			return context.Cause(ctx)
+		}
 	}
+	return nil
 }
 
 // shareSubject returns where a part's leader receives shares. Like the subjects of a queue, it depends on the queue assignment,
@@ -84,12 +89,7 @@ func (b Broker) stayConnected(ctx context.Context, task sys.Task, serve func(con
 		conn, err := wire.Dial(ctx, cfg)
 		if err == nil {
 			disconnected := task.Connected(ctx)
-			if b.Connected != nil {
-				err = b.Connected(conn)
-			}
-			if err == nil {
-				err = serve(ctx, conn)
-			}
+			err = serve(ctx, conn)
 			disconnected()
 			_ = conn.Close() // producers retry if their replies were not written
 		}

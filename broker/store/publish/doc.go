@@ -7,8 +7,8 @@
 //
 //	go publish.NewSplitter(splitterConfig).Run(ctx) // on every broker, for package batch
 //
-// An [Ingester] makes all decisions. It has no goroutine, connection or clock, so a simulation can drive it. A [Server] runs it on one
-// connection to the embedded server, and replies through a [SendQueue]. A [Splitter] divides a whole batch into one share for each part, and sends each to its leader.
+// An [Ingester] makes all decisions. It has no goroutine, connection or clock, so a simulation can drive it. A [Server] feeds it from subscriptions
+// within the embedded server, and replies through a [SendQueue]. A [Splitter] divides a whole batch into one share for each part, and sends each to its leader.
 //
 // # Replies
 //
@@ -18,7 +18,7 @@
 //
 // # Backpressure and order
 //
-// Nothing blocks the connection or the shard's loop. Beyond the limits of [Config], a publish gets the error 10167, and with a full
+// Nothing blocks a connection or the shard's loop. Beyond the limits of [Config], a publish gets the error 10167, and with a full
 // disk 10023. If it has no reply subject, or too many replies are unsent, it is dropped. A message that needs an offset beyond the
 // part's [Reservation] waits for up to 2 s, and all later ones wait behind it.
 //
@@ -40,5 +40,5 @@
 //   - White space around a message ID is ignored, and so is Nats-Schedule-Time-Zone without a schedule.
 //   - Nats-Expected-Last-Subject-Sequence-Subject is refused if it has wildcards.
 //   - A number that overflows is invalid, instead of wrapping around.
-//   - The trace of a message shows its delivery to a client, and not to a stream. It is disabled even in a malformed header block.
+//   - The trace of a message shows its delivery to the account, and not to a stream. It is disabled even in a malformed header block.
 package publish

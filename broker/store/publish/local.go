@@ -12,7 +12,7 @@ import (
 )
 
 // LocalParts connects the Splitter of a broker to the Servers in the same process. A share and its reply otherwise pass the embedded
-// server and two sockets each. It is safe for concurrent use, and a nil LocalParts connects nothing.
+// server and a socket each. It is safe for concurrent use, and a nil LocalParts connects nothing.
 type LocalParts struct {
 	inbox    []byte    // begins the reply subjects of these shares; it has no subscriber
 	splitter *Splitter // set by NewSplitter, before any share exists
@@ -23,9 +23,8 @@ type LocalParts struct {
 }
 
 type localPart struct {
-	server     *Server
-	id         geo.CommitLog
-	connection uint64 // of the Server
+	server *Server
+	id     geo.CommitLog
 }
 
 // NewLocalParts returns a LocalParts for Broker.Local.
@@ -33,13 +32,13 @@ func NewLocalParts() *LocalParts {
 	return &LocalParts{inbox: []byte(internalPrefix + rand.Text() + "."), parts: map[string]localPart{}}
 }
 
-func (l *LocalParts) add(s *Server, src source, connection uint64) {
+func (l *LocalParts) add(s *Server, src source) {
 	if l == nil || !src.shares {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.parts[src.subject] = localPart{s, src.part, connection}
+	l.parts[src.subject] = localPart{s, src.part}
 }
 
 func (l *LocalParts) remove(s *Server, src source) {
@@ -65,7 +64,7 @@ func (l *LocalParts) publish(subject string, number uint64, messages []batch.Mes
 	if !found {
 		return false
 	}
-	for range p.server.subscribed(p.id, messages, p.connection) {
+	for range p.server.subscribed(p.id, messages) {
 		return false
 	}
 	p.server.ingester.PublishShare(p.id, appendShareReply(bytes.Clone(l.inbox), number), messages, time.Now())

@@ -1,19 +1,16 @@
 package publish
 
 import (
-	"bytes"
+	"cmp"
 	"context"
-	"iter"
 	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"geomq/broker/log/gate"
-	"geomq/broker/server/wire"
 	"geomq/broker/store/shard"
 	"geomq/geo"
-	"geomq/geo/batch"
 	"geomq/internal/sys"
 )
 
@@ -31,27 +28,15 @@ type Server struct {
 	log      *slog.Logger
 	w        *shard.Writer
 	ingester *Ingester
+	intake   intake
 	out      queueSender
-	conn     atomic.Pointer[wire.Conn] // the latest connection
-	changed  sys.Signal                // the subscriptions may have to change
-	stopped  chan struct{}             // closed when Run has returned
-
-	// version counts the changes, and applied is the last one that the subscriptions reflect.
-	applied  atomic.Uint64
-	progress sys.Notifier // applied has changed
+	stopped  chan struct{} // closed when Run has returned
 
 	mu       sync.Mutex // guards the fields below; acquired before the Writer's lock
-	version  uint64
 	sources  map[geo.CommitLog][]source
-	draining bool
-}
-
-// source is a subscription of a part.
-type source struct {
-	part    geo.CommitLog
-	subject string
-	prefix  string // precedes the subject to which the producer has published
-	shares  bool
+	subs     map[source]*subscription // at the current queue
+	failure  error                    // of the last attempt to subscribe
+	draining bool                     // the subscriptions have ended for good
 }
 
 // queueSender sends replies through the current queue. Without one they are lost, and their producers retry.
@@ -62,6 +47,11 @@ type queueSender struct {
 }
 
 func (s *queueSender) Notify() { s.ready.Notify() }
+
+func (s *queueSender) uses(queue SendQueue) bool {
+	current := s.queue.Load()
+	return current != nil && *current == queue
+}
 
 func (s *queueSender) Send(r Reply) {
 	if queue := s.queue.Load(); queue != nil && !s.local.complete(r) {
@@ -74,7 +64,12 @@ func (s *queueSender) Send(r Reply) {
 
 // NewServer returns a Server without parts.
 func NewServer(w *shard.Writer, broker Broker, cfg Config, log *slog.Logger) *Server {
-	s := &Server{broker: broker, log: log, w: w, changed: sys.NewSignal(), stopped: make(chan struct{}), sources: map[geo.CommitLog][]source{}}
+	s := &Server{
+		broker: broker, log: log, w: w, stopped: make(chan struct{}),
+		sources: map[geo.CommitLog][]source{}, subs: map[source]*subscription{},
+	}
+	s.intake.ready = sys.NewSignal()
+	s.intake.backlog = cmp.Or(broker.Backlog, new(atomic.Int64))
 	s.out.ready = sys.NewSignal()
 	s.out.local = broker.Local
 	s.ingester = NewIngester(w, &s.out, cfg)
@@ -84,20 +79,28 @@ func NewServer(w *shard.Writer, broker Broker, cfg Config, log *slog.Logger) *Se
 // Run serves until ctx is cancelled, or until the Writer has failed and all committed messages are answered. It returns that reason.
 func (s *Server) Run(ctx context.Context) error {
 	defer close(s.stopped)
-	var connection sync.WaitGroup
-	defer connection.Wait()
+	var running sync.WaitGroup
+	defer running.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	connection.Go(func() { s.broker.stayConnected(ctx, sys.Task{Name: "receive publishes"}, s.serve) })
+	running.Go(func() { s.intake.run(ctx, s.receive) })
+	running.Go(func() { // not in the loop below, which can wait for a stalled disk
+		select {
+		case <-s.w.Done():
+		case <-ctx.Done():
+		}
+		s.unsubscribeForGood()
+	})
 
 	tick := time.NewTimer(sys.UntilTick(tickInterval))
 	defer tick.Stop()
+	receiving := sys.Task{Name: "receive publishes"}
 	var reported uint64
 	var reportedAt time.Time
 	for {
 		select {
 		case <-s.out.ready:
-			s.flush()
+			s.ingester.Flush()
 			continue
 		case <-tick.C:
 			tick.Reset(sys.UntilTick(tickInterval))
@@ -109,9 +112,10 @@ func (s *Server) Run(ctx context.Context) error {
 			if s.ingester.Idle() {
 				return err
 			}
-			s.changed.Notify()
+			s.unsubscribeForGood()
 		}
-		if dropped := s.ingester.Dropped(); dropped > reported && now.Sub(reportedAt) >= warnInterval {
+		receiving.Report(ctx, s.followQueue())
+		if dropped := s.ingester.Dropped() + s.intake.dropped.Load(); dropped > reported && now.Sub(reportedAt) >= warnInterval {
 			s.log.Warn("discarded publishes without a reply, because they arrive faster than they can be stored", "count", dropped-reported)
 			reported = dropped
 			reportedAt = now
@@ -119,28 +123,19 @@ func (s *Server) Run(ctx context.Context) error {
 	}
 }
 
-// flush sends the committed replies. If the queue is gone, it ends the subscriptions, so that no more messages are stored without one.
-func (s *Server) flush() {
-	if err := s.findQueue(); err != nil {
-		if conn := s.conn.Load(); conn != nil {
-			_ = conn.Close() // the next connection reports the error
-		}
-	}
-	s.ingester.Flush()
-}
-
-func (s *Server) findQueue() error {
-	queue, err := s.broker.SendQueue()
-	if err == nil {
-		s.out.queue.Store(&queue)
-	}
-	return err
-}
-
 // Update adds or changes parts, and removes those without topics. Call it also when a part was opened or closed, with or without
-// that part. It returns once exactly the open parts have subscriptions on this broker. After an error, the change still applies.
+// that part. It returns once exactly the open parts have subscriptions on this broker, and all earlier messages are decided.
+// After an error, the change still applies.
 func (s *Server) Update(ctx context.Context, parts ...Part) error {
+	if err := s.setParts(parts); err != nil {
+		return err
+	}
+	return s.intake.flush(ctx)
+}
+
+func (s *Server) setParts(parts []Part) error {
 	s.mu.Lock()
+	defer s.mu.Unlock()
 	for _, p := range parts {
 		s.ingester.SetPart(p)
 		s.sources[p.ID] = s.sourcesOf(p)
@@ -148,46 +143,16 @@ func (s *Server) Update(ctx context.Context, parts ...Part) error {
 			delete(s.sources, p.ID)
 		}
 	}
-	s.version++
-	version := s.version
-	s.changed.Notify()
-	s.mu.Unlock()
-
-	for {
-		progress := s.progress.Receive()
-		if s.applied.Load() >= version {
-			return nil
-		}
-		select {
-		case <-progress:
-		case <-s.stopped:
-			return ErrStopped
-		case <-ctx.Done():
-			return context.Cause(ctx)
-		}
-	}
-}
-
-func (s *Server) sourcesOf(p Part) []source {
-	prefix := ""
-	if p.Spread.Several() {
-		prefix = gate.QueuesPrefix(p.ID.Log, p.Spread, s.broker.Token) + p.ID.Queue.Label() + "." + gate.QueueInfix
-	}
-	all := []source{{part: p.ID, subject: s.broker.shareSubject(p.ID, p.Spread), shares: true}}
-	for _, topic := range p.Topics {
-		all = append(all, source{part: p.ID, subject: prefix + string(topic), prefix: prefix})
-	}
-	return all
+	s.failure = s.resubscribe()
+	return s.failure
 }
 
 // Drain ends all subscriptions for good, and returns once every message that was received is committed and answered, also by a
 // Confirmer. Call it while Run is running, before a handover begins. Other brokers route messages here until they have learnt of
 // the change, and those time out unless their gates were closed first.
 func (s *Server) Drain(ctx context.Context) error {
-	s.mu.Lock()
-	s.draining = true
-	s.mu.Unlock()
-	if err := s.Update(ctx); err != nil {
+	s.unsubscribeForGood()
+	if err := s.intake.flush(ctx); err != nil {
 		return err
 	}
 	if !sys.Poll(ctx, time.Millisecond, func() bool { return s.ingester.Idle() || sys.IsClosed(s.stopped) }) {
@@ -196,7 +161,10 @@ func (s *Server) Drain(ctx context.Context) error {
 	if err := s.commit(ctx); err != nil { // for the messages without a reply subject
 		return err
 	}
-	return awaitSent(ctx, s.conn.Load(), *s.out.queue.Load())
+	if queue := s.out.queue.Load(); queue != nil {
+		return s.broker.awaitSent(ctx, *queue)
+	}
+	return nil
 }
 
 func (s *Server) commit(ctx context.Context) error {
@@ -213,131 +181,5 @@ func (s *Server) commit(ctx context.Context) error {
 		return err
 	case <-ctx.Done():
 		return context.Cause(ctx)
-	}
-}
-
-// serve maintains the subscriptions of one connection.
-func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
-	if err := s.findQueue(); err != nil {
-		return err
-	}
-	s.conn.Store(conn)
-	subs := map[source]*wire.Sub{}
-	defer func() {
-		for src := range subs {
-			s.broker.Local.remove(s, src)
-		}
-	}()
-	termEnded := s.w.Done()
-	for {
-		wanted, version := s.wanted()
-		if err := s.subscribe(ctx, conn, subs, wanted); err != nil {
-			return err
-		}
-		s.applied.Store(version)
-		s.progress.Notify()
-		select {
-		case <-s.changed:
-		case <-termEnded:
-			termEnded = nil
-		case <-conn.Done():
-			return conn.Err()
-		case <-ctx.Done():
-			return nil
-		}
-	}
-}
-
-// wanted returns the sources of the open parts.
-func (s *Server) wanted() (wanted map[source]bool, version uint64) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.w.Lock()
-	defer s.w.Unlock()
-	select {
-	case <-s.changed: // the result includes that change
-	default:
-	}
-	wanted = map[source]bool{}
-	if s.draining || s.w.Err() != nil {
-		return wanted, s.version
-	}
-	for id, sources := range s.sources {
-		if tail := s.w.Tail(id); tail != nil && tail.Open() {
-			for _, src := range sources {
-				wanted[src] = true
-			}
-		}
-	}
-	return wanted, s.version
-}
-
-// subscribe changes subs into wanted. It removes before it adds, because a message that matches two would be stored twice.
-func (s *Server) subscribe(ctx context.Context, conn *wire.Conn, subs map[source]*wire.Sub, wanted map[source]bool) error {
-	var obsolete []*wire.Sub
-	for src, sub := range subs {
-		if !wanted[src] {
-			obsolete = append(obsolete, sub)
-			delete(subs, src)
-			s.broker.Local.remove(s, src)
-		}
-	}
-	if err := conn.Drain(ctx, obsolete...); err != nil {
-		return err
-	}
-	for src := range wanted {
-		if subs[src] != nil {
-			continue
-		}
-		sub, err := conn.Subscribe(src.subject, s.handler(src, conn.ClientID()))
-		if err != nil {
-			return err
-		}
-		subs[src] = sub
-		s.broker.Local.add(s, src, conn.ClientID())
-	}
-	return conn.Ping(ctx)
-}
-
-func (s *Server) handler(src source, connection uint64) func(*wire.Msg) {
-	if src.shares {
-		return func(m *wire.Msg) {
-			messages, err := batch.DecodeMessages(nil, m.Body)
-			if err != nil {
-				return
-			}
-			queue := *s.out.queue.Load()
-			for copied := range s.subscribed(src.part, messages, connection) {
-				queue.Send(string(copied.Subject), "", copyReply, headerOfCopy(copied.Header), copied.Body)
-			}
-			s.ingester.PublishShare(src.part, m.Reply, messages, time.Now())
-		}
-	}
-	prefix := []byte(src.prefix)
-	return func(m *wire.Msg) {
-		// A consumer that delivers to this subscription names another subject.
-		if subject, found := bytes.CutPrefix(m.Subject, prefix); found && string(m.Reply) != copyReply {
-			s.ingester.Publish(src.part, &wire.Msg{Subject: subject, Reply: m.Reply, Header: m.Header, Body: m.Body}, time.Now())
-		}
-	}
-}
-
-// subscribed returns the messages of a share that core subscribers must receive. Only the leader's broker can tell which: at the
-// others, a route's subscription to a topic may stand for the leader alone.
-func (s *Server) subscribed(id geo.CommitLog, messages []batch.Message, connection uint64) iter.Seq[batch.Message] {
-	return func(yield func(batch.Message) bool) {
-		if id.Queue != geo.SoleQueue { // the gate's mapping hides a single publish from subscribers too
-			return
-		}
-		queue := *s.out.queue.Load()
-		subscribed := false
-		for i, m := range messages {
-			if i == 0 || !bytes.Equal(m.Subject, messages[i-1].Subject) {
-				subscribed = queue.HasSubscriber(m.Subject, connection)
-			}
-			if subscribed && !yield(m) {
-				return
-			}
-		}
 	}
 }

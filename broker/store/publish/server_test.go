@@ -2,6 +2,7 @@ package publish
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -83,7 +84,7 @@ func runServer(t testing.TB, s *testShard, broker Broker, cfg Config) *Server {
 
 // deployment is a server with a gate, one shard with the part orders, and a client.
 type deployment struct {
-	withoutQueue atomic.Bool
+	sender atomic.Pointer[embedded.Sender] // nil while the server is down
 
 	*Server
 	t     testing.TB
@@ -98,12 +99,12 @@ type deployment struct {
 func newDeployment(t testing.TB, s *testShard) *deployment {
 	d := &deployment{t: t, nats: startServer(t), shard: s}
 	broker := brokerOf(t, d.nats)
-	sendQueue := broker.SendQueue
+	d.sender.Store(must.Get(embedded.NewSender(d.nats))(t))
 	broker.SendQueue = func() (SendQueue, error) {
-		if d.withoutQueue.Load() {
-			return nil, server.ErrServerNotRunning
+		if sender := d.sender.Load(); sender != nil {
+			return sender, nil
 		}
-		return sendQueue()
+		return nil, server.ErrServerNotRunning
 	}
 	d.gate = gate.New(gate.Config{
 		Background: t.Context(), Server: func() *server.Server { return d.nats }, Token: broker.Token, Wire: broker.Wire,
@@ -299,27 +300,36 @@ func TestServerMeasuresLatency(t *testing.T) {
 	}
 }
 
-func TestServerRedials(t *testing.T) {
+func TestServerFollowsARestartedServer(t *testing.T) {
 	d := newRunningDeployment(t)
 	d.wantAck("orders.a", 1)
-	connections := must.Get(d.nats.Connz(&server.ConnzOptions{User: "agent", Username: true}))(t).Conns
-	if len(connections) != 1 {
-		t.Fatalf("the shard has %d connections", len(connections))
-	}
-	lost := d.conn.Load()
-	must.NoError(t, d.nats.DisconnectClientByID(connections[0].Cid))
-	<-lost.Done()
-	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.conn.Load() != lost && d.hasInterest("orders.a") })
+	d.nats.Shutdown()
+	d.nats = startServer(t)
+	d.sender.Store(must.Get(embedded.NewSender(d.nats))(t))
+	d.js = must.Get(jetstream.New(natstest.Connect(t, d.nats)))(t)
+	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.hasInterest("orders.a") })
 	d.wantAck("orders.a", 2)
+}
+
+func TestMessageThatIsOnlyTracedIsNotStored(t *testing.T) {
+	d := newRunningDeployment(t)
+	traces := must.Get(d.nc.SubscribeSync("traces"))(t)
+	must.NoError(t, d.nc.PublishMsg(&nats.Msg{Subject: "orders.a", Header: nats.Header{server.MsgTraceDest: {"traces"}, server.MsgTraceOnly: {"true"}}}))
+	var trace server.MsgTraceEvent
+	must.NoError(t, json.Unmarshal(must.Get(traces.NextMsgWithContext(d.timeout()))(t).Data, &trace))
+	if len(trace.Egresses()) != 1 {
+		t.Errorf("the trace has %d deliveries", len(trace.Egresses()))
+	}
+	d.wantAck("orders.a", 1)
 }
 
 func TestServerWithoutSendQueueReceivesNoPublishes(t *testing.T) {
 	d := newRunningDeployment(t)
-	d.withoutQueue.Store(true)
+	sender := d.sender.Swap(nil)
 	must.NoError(t, d.nc.PublishRequest("orders.a", "inbox", nil))
 	must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
 	d.wantNoResponders("orders.a")
-	d.withoutQueue.Store(false)
+	d.sender.Store(sender)
 	must.WaitFor(t, time.Second, "a new subscription", func() bool { return d.hasInterest("orders.a") })
 	d.wantAck("orders.a", 2)
 }
@@ -374,23 +384,24 @@ func TestDrainWaitsForTheConfirmer(t *testing.T) {
 	}
 }
 
-// stuckConn is a connection whose reads wait while a lock is held.
-type stuckConn struct {
-	net.Conn
-	readable sync.RWMutex
-}
-
-func (c *stuckConn) Read(b []byte) (int, error) {
-	n, err := c.Conn.Read(b)
-	c.readable.RLock()
-	defer c.readable.RUnlock()
-	return n, err
-}
-
 // stuckQueue is a SendQueue that waits while a lock is held.
 type stuckQueue struct {
 	SendQueue
 	writable sync.RWMutex
+	// deliverable delays the messages that the server has matched. held counts them.
+	deliverable sync.RWMutex
+	held        atomic.Int64
+}
+
+func (q *stuckQueue) Subscribe(subject string, handler func(subject, reply, header, body []byte)) (func(), error) {
+	return q.SendQueue.Subscribe(subject, func(subject, reply, header, body []byte) {
+		if string(subject) == "orders.late" {
+			q.held.Add(1)
+			q.deliverable.RLock()
+			defer q.deliverable.RUnlock()
+		}
+		handler(subject, reply, header, body)
+	})
 }
 
 func (q *stuckQueue) Send(inbox, subject, reply string, header, body []byte) {
@@ -400,14 +411,10 @@ func (q *stuckQueue) Send(inbox, subject, reply string, header, body []byte) {
 }
 
 // newStuckDeployment returns a deployment without a gate.
-func newStuckDeployment(t *testing.T) (*deployment, *stuckConn, *stuckQueue) {
+func newStuckDeployment(t *testing.T) (*deployment, *stuckQueue) {
 	d := &deployment{t: t, nats: startServer(t), shard: newTestShard(t)}
 	broker := brokerOf(t, d.nats)
-	conn := &stuckConn{Conn: must.Get(d.nats.InProcessConn())(t)}
 	queue := &stuckQueue{SendQueue: must.Get(broker.SendQueue())(t)}
-	broker.Wire = func() wire.Config {
-		return wire.Config{User: "agent", Dial: func(context.Context) (net.Conn, error) { return conn, nil }}
-	}
 	broker.SendQueue = func() (SendQueue, error) { return queue, nil }
 	d.shard.create(orders, logPart)
 	d.shard.run()
@@ -415,11 +422,11 @@ func newStuckDeployment(t *testing.T) (*deployment, *stuckConn, *stuckQueue) {
 	d.update(partOf(orders))
 	d.nc = natstest.Connect(t, d.nats)
 	d.js = must.Get(jetstream.New(d.nc))(t)
-	return d, conn, queue
+	return d, queue
 }
 
 func TestUnsentRepliesDoNotBlockTheShard(t *testing.T) {
-	d, _, queue := newStuckDeployment(t)
+	d, queue := newStuckDeployment(t)
 	var futures []jetstream.PubAckFuture
 	func() {
 		queue.writable.Lock()
@@ -434,21 +441,56 @@ func TestUnsentRepliesDoNotBlockTheShard(t *testing.T) {
 	}
 }
 
+// holdIntake blocks the next publish in the Ingester, until the result is called.
+func (d *deployment) holdIntake() (release func()) {
+	d.w.Lock()
+	release = sync.OnceFunc(d.w.Unlock)
+	d.t.Cleanup(release)
+	return release
+}
+
 func TestDrainStoresMessagesThatTheServerHasSent(t *testing.T) {
-	d, conn, _ := newStuckDeployment(t)
+	d := newRunningDeployment(t)
+	release := d.holdIntake()
+	must.NoError(t, d.nc.Publish("orders.a", []byte("a")))
+	must.NoError(t, d.nc.Flush())
 	drained := make(chan error, 1)
-	func() {
-		conn.readable.Lock()
-		defer conn.readable.Unlock()
-		must.NoError(t, d.nc.Publish("orders.a", []byte("a")))
-		must.NoError(t, d.nc.Flush())
-		go func() { drained <- d.Drain(t.Context()) }()
-		must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
-	}()
+	go func() { drained <- d.Drain(t.Context()) }()
+	must.WaitFor(t, time.Second, "the end of the subscription", func() bool { return !d.hasInterest("orders.a") })
+	release()
 	must.NoError(t, <-drained)
 	if got := d.shard.bodies(orders); !slices.Equal(got, []string{"a"}) {
 		t.Errorf("stored %q", got)
 	}
+}
+
+func TestMessageThatIsMatchedBeforeADrainIsRefusedAfterIt(t *testing.T) {
+	d, queue := newStuckDeployment(t)
+	queue.deliverable.Lock()
+	future := must.Get(d.js.PublishAsync("orders.late", nil, jetstream.WithRetryAttempts(0)))(t)
+	must.WaitFor(t, time.Second, "the match", func() bool { return queue.held.Load() > 0 })
+	err := d.Drain(t.Context())
+	queue.deliverable.Unlock()
+	must.NoError(t, err)
+	if awaitAck(t, future) != nil || d.shard.last(orders) > 0 {
+		t.Error("a drained Server has stored a message")
+	}
+}
+
+func TestBusyShardBoundsItsBacklogAndBlocksNoConnection(t *testing.T) {
+	d := newRunningDeployment(t)
+	release := d.holdIntake()
+	body := make([]byte, 1_000_000)
+	for range maxIntake/len(body) + 2 {
+		must.NoError(t, d.nc.Publish("orders.a", body))
+	}
+	must.NoError(t, d.nc.Flush())
+	if backlog := d.intake.backlog.Load(); backlog < maxIntake || backlog > maxIntake+2_000_000 || d.intake.dropped.Load() == 0 {
+		t.Errorf("%d bytes wait, and %d messages were dropped", backlog, d.intake.dropped.Load())
+	}
+	d.w.Drain() // so that the test need not store them
+	release()
+	must.WaitFor(t, 10*time.Second, "an empty backlog", func() bool { return d.intake.backlog.Load() == 0 })
 }
 
 // swap publishes to a key if that still has an offset.

@@ -107,7 +107,10 @@ func (s *Splitter) Flush(ctx context.Context) error {
 	if c == nil {
 		return nil
 	}
-	return awaitSent(ctx, c.Conn, c.queue)
+	if err := c.Ping(ctx); err != nil { // its handlers have then received all earlier results
+		return err
+	}
+	return s.cfg.Broker.awaitSent(ctx, c.queue)
 }
 
 func (s *Splitter) serve(ctx context.Context, conn *wire.Conn) error {
@@ -326,7 +329,7 @@ func (s *Splitter) admit(routes *gate.Routes, team, subject string) (*gate.Route
 // serves those in the logs' account.
 func (s *Splitter) copyToTeam(c *splitterConn, team, subject string, m batch.Message) bool {
 	inbox := s.cfg.Teams.Inbox(team) + subject
-	if !c.queue.HasSubscriber([]byte(inbox), c.ClientID()) || s.cfg.Teams.Redirected(team, subject) {
+	if !c.queue.HasSubscriber([]byte(inbox)) || s.cfg.Teams.Redirected(team, subject) {
 		return false
 	}
 	c.queue.Send(inbox, "", "", headerOfCopy(m.Header), m.Body)
