@@ -61,6 +61,12 @@ func congestionOf(conn *net.TCPConn) (name string) {
 	return name
 }
 
+// ReceiveLimits returns the host's setting for TCP's receive buffers, or "" if that is hidden.
+func ReceiveLimits() string {
+	limits, _ := os.ReadFile("/proc/sys/net/ipv4/tcp_rmem")
+	return string(limits)
+}
+
 // LimitMTU limits the packets of a socket that is about to connect, in both directions. network is "tcp4" or "tcp6".
 func LimitMTU(raw syscall.RawConn, network string, mtu int) error {
 	headers := 40

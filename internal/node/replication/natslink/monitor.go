@@ -45,6 +45,7 @@ func (d *Dialer) Monitor(ctx context.Context, region geo.Region) {
 	for sys.Tick(ctx, monitorInterval) {
 		m.checkMTU(ctx)
 		m.measure(ctx)
+		m.applyReceiveLimits()
 	}
 }
 
@@ -72,6 +73,19 @@ func (m *monitor) measure(ctx context.Context) {
 	defer m.path.mu.Unlock()
 	m.path.meter.Add(time.Now(), counters, s == m.sampled)
 	m.sampled = s
+}
+
+// applyReceiveLimits closes a connection that its buffers limit if the host's limits have changed since it opened, so that its
+// links reconnect. An open connection keeps its window scale. Linux also enlarges its buffer only after a round trip that has
+// brought more data than any before, which a full window can prevent indefinitely.
+func (m *monitor) applyReceiveLimits() {
+	s := m.sampled
+	if s == nil || m.path.report().Condition != wan.Buffers {
+		return
+	}
+	if s.receiveLimits != wan.ReceiveLimits() {
+		s.Close()
+	}
 }
 
 // queryCounters does not use the socket itself, where the reply would queue behind entries. Unlike other requests, it leaves

@@ -23,6 +23,8 @@ type socket struct {
 	opened   time.Time
 	closed   atomic.Bool
 
+	receiveLimits string // the host's, when the connection opened
+
 	// broker and id identify the connection at its other end. They are set before the path knows the socket.
 	broker string
 	id     uint64
@@ -34,6 +36,7 @@ func (s *socket) Dial(network, address string) (net.Conn, error) {
 	if s.mtu > 0 {
 		dialer.Control = func(network, _ string, raw syscall.RawConn) error { return wan.LimitMTU(raw, network, s.mtu) }
 	}
+	s.receiveLimits = wan.ReceiveLimits()
 	conn, err := dialer.Dial(network, address)
 	if err != nil {
 		return nil, err
