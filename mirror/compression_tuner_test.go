@@ -1,6 +1,7 @@
 package mirror
 
 import (
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -16,7 +17,7 @@ func TestStrongCompressionWhileNetworkBound(t *testing.T) {
 	const ms = time.Millisecond
 	synctest.Test(t, func(t *testing.T) {
 		out := make(chan *Frame)
-		p := packing{codec: zstdLive, out: out}
+		p := packing{activeLinks: new(atomic.Int64), codec: zstdLive, out: out}
 		defer p.packer.Close()
 		for _, c := range []struct {
 			name      string
@@ -53,7 +54,7 @@ func TestStrongCompressionWhileNetworkBound(t *testing.T) {
 // The negotiated codec applies however long the source has waited.
 func TestSourceUsesOnlyNegotiatedCodec(t *testing.T) {
 	for _, agreed := range []Codec{None, S2, Zstd} {
-		if p := (packing{codec: agreed, tuner: compressionTuner{strong: true}}); p.choose() != agreed {
+		if p := (packing{activeLinks: new(atomic.Int64), codec: agreed, tuner: compressionTuner{strong: true}}); p.choose() != agreed {
 			t.Errorf("%s was agreed on, and %s is chosen", agreed, p.choose())
 		}
 	}

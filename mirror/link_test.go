@@ -413,6 +413,36 @@ func TestBusyLogSendsOneFramePerLinger(t *testing.T) {
 	})
 }
 
+func TestManyActiveLinksSendFewerFrames(t *testing.T) {
+	const others = 10_000
+	for _, role := range []ConfirmRole{ConfirmLazily, ConfirmPromptly} {
+		prompt := role == ConfirmPromptly
+		inWorld(t, func(w *world) {
+			w.useChunks()
+			w.cfg.Confirm = func() ConfirmRole { return role }
+		}, func(w *world) {
+			active := &w.net.sources.activeLinks
+			active.Add(others)
+			w.origin.publish(w.rand, 1)
+			w.caughtUp()
+			before := w.link.Status().Frames
+			for range 100 {
+				time.Sleep(10 * time.Millisecond)
+				w.origin.publish(w.rand, 1)
+			}
+			w.within(maxSpacing+time.Millisecond, w.behind)
+			frames := w.link.Status().Frames - before
+			if prompt && frames != 100 || !prompt && frames > uint64(time.Second/maxSpacing)+1 {
+				t.Errorf("prompt: %t; 100 entries in a second were sent in %d frames", prompt, frames)
+			}
+			time.Sleep(3 * liveTimeout)
+			if active.Load() != others {
+				t.Error("an idle link counts as active")
+			}
+		})
+	}
+}
+
 func TestIdleLinkSendsOnlyHeartbeats(t *testing.T) {
 	sent := map[Kind]int{}
 	inWorld(t, func(w *world) {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"sync/atomic"
 	"time"
 
@@ -24,6 +25,20 @@ const lingerPerEntry = 500 * time.Microsecond
 // maxLinger is the limit for a source that always has more entries to read but is too slow to fill a frame.
 const maxLinger = 10 * linger
 
+// Hundreds of active links would spend all CPU time on frames of one or two entries. Beyond freeLinks, each further one therefore
+// adds spacingPerLink, divided by the number of processors, to the time between the partial frames of all of them.
+const (
+	freeLinks      = 16
+	spacingPerLink = 4 * time.Millisecond
+	maxSpacing     = 200 * time.Millisecond
+)
+
+// frameSpacing returns that time for a number of active links.
+func frameSpacing(links int64) time.Duration {
+	spacing := time.Duration(links-freeLinks) * spacingPerLink / time.Duration(runtime.GOMAXPROCS(0))
+	return min(spacing, maxSpacing)
+}
+
 // A live stream starts with a frame that follows the previous one within liveInterval, and ends after liveTimeout without
 // entries. A burst of up to maxLiveBurst full frames stays in it, because a new stream starts with an empty window.
 const (
@@ -43,8 +58,11 @@ type packing struct {
 	burst  int // consecutive frames after which further entries were waiting
 	tuner  compressionTuner
 	chunks chunkQueue
-	// buffered is set while the packer has the buffers of earlier frames.
-	buffered bool
+	// prompt is set if acknowledgements may wait for the frames.
+	prompt bool
+	// active is set from a frame until liveTimeout has passed without entries. The packer keeps its buffers meanwhile.
+	active      bool
+	activeLinks *atomic.Int64 // counts the node's active packings
 
 	// The session's goroutine uses these fields too.
 	size atomic.Int64
@@ -52,6 +70,7 @@ type packing struct {
 }
 
 func (p *packing) run(ctx context.Context) error {
+	defer p.setActive(false)
 	for {
 		entries, err := p.wait(ctx)
 		if err == nil {
@@ -106,16 +125,38 @@ func (p *packing) emitPartial(ctx context.Context, more bool) error {
 	case p.packer.Count() == 0 && !more && p.packer.stream.live():
 		p.packer.Close()
 		return p.send(ctx, nil)
-	case p.packer.Count() == 0 && !more && p.buffered:
+	case p.packer.Count() == 0 && !more && p.active:
 		p.packer.releaseBuffers()
-		p.buffered = false
+		p.setActive(false)
 		return nil
 	case p.packer.Count() == 0:
 		return nil
-	case !more || time.Since(p.sent) >= maxLinger:
-		return p.emit(ctx, more)
+	case !more:
+		if err := p.emit(ctx, false); err != nil {
+			return err
+		}
+		p.pause(ctx)
+	case time.Since(p.sent) >= maxLinger:
+		return p.emit(ctx, true)
 	}
 	return nil
+}
+
+// pause lets entries accumulate after a partial frame, if the node has many active links.
+func (p *packing) pause(ctx context.Context) {
+	if links := p.activeLinks.Load(); links > freeLinks && !p.prompt {
+		sys.Sleep(ctx, frameSpacing(links))
+	}
+}
+
+func (p *packing) setActive(active bool) {
+	switch {
+	case active && !p.active:
+		p.activeLinks.Add(1)
+	case !active && p.active:
+		p.activeLinks.Add(-1)
+	}
+	p.active = active
 }
 
 // wait returns the next entries, or none once a partial frame has lingered long enough or the live stream has timed out.
@@ -124,7 +165,7 @@ func (p *packing) wait(ctx context.Context) ([]entry.Entry, error) {
 	switch {
 	case p.packer.Count() > 0:
 		timeout = min(linger, time.Duration(p.packer.Count())*lingerPerEntry)
-	case p.packer.stream.live() || p.buffered:
+	case p.packer.stream.live() || p.active:
 		timeout = liveTimeout
 	default:
 		return p.reader.Next(ctx)
@@ -154,7 +195,7 @@ func (p *packing) add(ctx context.Context, e *entry.Entry) error {
 
 // emit sends the collected entries as a frame. more reports whether further entries are waiting.
 func (p *packing) emit(ctx context.Context, more bool) error {
-	p.buffered = true
+	p.setActive(true)
 	p.burst++
 	if !more {
 		p.burst = 0

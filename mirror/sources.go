@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/geo"
@@ -49,7 +50,8 @@ type Sources struct {
 	Watches func(geo.CommitLog) bool
 	Log     *slog.Logger
 
-	sessions sync.Map // *sourceSession by sessionKey
+	sessions    sync.Map // *sourceSession by sessionKey
+	activeLinks atomic.Int64
 }
 
 // Progress is the position of a replica, as its sink has reported it to a source.
@@ -80,6 +82,8 @@ func (s *Sources) Serve(ctx context.Context, conn Conn, hello []byte) {
 		return
 	}
 	session := &sourceSession{machine: NewSource(), conn: conn, sources: s, log: s.Log.With("log", h.Log, "to", h.To)}
+	session.packing.prompt = h.Prompt || !h.Chunks // only a sink that takes chunks says so
+	session.packing.activeLinks = &s.activeLinks
 	session.packing.chunks.linger = func() bool { return !h.Prompt && session.packing.sendsChunks() }
 	defer session.wait()
 	s.sessions.Store(sessionKey{h.Log, h.To}, session)
