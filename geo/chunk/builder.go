@@ -3,6 +3,7 @@ package chunk
 import (
 	"fmt"
 	"sort"
+	"slices"
 	"strings"
 
 	"geomq/geo"
@@ -57,6 +58,9 @@ func (b *Builder) Add(e *entry.Entry) Totals {
 	b.text.Write(e.Subject)
 	c.text = b.text.String()
 	r.subjectEnd = uint32(len(c.subjects))
+	if needed := len(e.Header) + len(e.Body); cap(c.payload)-len(c.payload) < needed {
+		c.payload = slices.Grow(c.payload, max(needed, len(c.payload))) // append would grow by a quarter, and copy five times as much
+	}
 	c.payload = append(c.payload, e.Header...)
 	r.headerEnd = uint32(len(c.payload))
 	c.payload = append(c.payload, e.Body...)
