@@ -84,13 +84,6 @@ func (v virtualBroker) Sender() (virtual.Sender, error) {
 	return c, nil
 }
 
-func (v virtualBroker) Intercept(name string) (pullPrefix string, err error) {
-	if v.b.cfg.clustered() {
-		return v.b.gate.PullPrefix(), v.b.gate.Intercept(name)
-	}
-	return jsapi.Prefix + jsapi.NextEndpoint, nil
-}
-
 // holdPulls makes a server that is about to start hold the pull and API requests that geomq serves.
 func (v virtualBroker) holdPulls(s *server.Server) error {
 	var subjects []string
@@ -98,11 +91,7 @@ func (v virtualBroker) holdPulls(s *server.Server) error {
 		subjects = v.b.directGetSubjects()
 	}
 	for _, stream := range v.b.cfg.Catalog.Streams() {
-		prefix, err := v.Intercept(stream.Name)
-		if err != nil {
-			return err
-		}
-		subjects = append(subjects, prefix+stream.Name+".*")
+		subjects = append(subjects, jsapi.Prefix+jsapi.NextEndpoint+stream.Name+".*")
 	}
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {

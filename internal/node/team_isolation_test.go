@@ -325,7 +325,7 @@ var (
 	// internalSubjects cannot be reached from a team's account.
 	internalSubjects = strings.Fields(`geomq.batch. geomq.store. geomq.r. geomq.j. geomq.seal. geomq.q. geomq.l. geomq.open geomq.ask geomq.tell geomq.put. geomq.tcp. geomq.inbox.
 		geomq.consumers. geomq.control. geomq.heard. geomq.read. geomq.recovered. geomq.rocketmq. geomq.later. geomq.later-peer. geomq.judged. geomq.teams. geomq.protected. geomq.virtual. geomq.to. geomq.of.
-		GEOMQ.API.ACK GEOMQ.API.CONFIRM. GEOMQ.API.FETCH. GEOMQ.API.PUBLISH. GEOMQ.API.PULL. GEOMQ.API.WITHHELD. GEOMQ.API.JOINED. GEOMQ.NEXT. GEOMQ.Q.
+		GEOMQ.API.ACK GEOMQ.API.CONFIRM. GEOMQ.API.FETCH. GEOMQ.API.PUBLISH. GEOMQ.API.WITHHELD. GEOMQ.API.JOINED. GEOMQ.NEXT. GEOMQ.Q.
 		orders. later.orders. dead-letters. _INBOX. $SYS. $JSC. $NRG.`)
 	// teamSubjects may be reached, and must refuse requests for other teams' logs. The values are the bodies of requests.
 	teamSubjects = map[string]string{

@@ -149,8 +149,6 @@ type Broker interface {
 	Dial(ctx context.Context, name string) (*wire.Conn, error)
 	// Sender returns the current Sender, which changes when the stream that it is attached to is removed.
 	Sender() (Sender, error)
-	// Intercept routes the requests for a stream name to the Server, and returns the prefix under which its pull requests arrive.
-	Intercept(name string) (pullPrefix string, err error)
 	// ReleasePulls sends the pull requests again that have arrived before the Server had subscribed. It fails while the broker
 	// is not ready for them.
 	ReleasePulls() error

@@ -43,11 +43,7 @@ type relay struct {
 // pull serves a pull request for the consumer with that stored name. It does not block, and does not retain body.
 func (rl *relay) pull(streamName, consumer, reply string, body []byte) {
 	stream, ok := rl.names.served(streamName)
-	if !ok {
-		rl.forwardRequest(streamName, consumer, reply, body)
-		return
-	}
-	if rl.names.checkInbox(reply) != nil {
+	if !ok || rl.names.checkInbox(reply) != nil {
 		return
 	}
 	if string(body) == group.AnnounceMember {
@@ -73,13 +69,6 @@ func (rl *relay) noteAnnounced(log geo.LogName, name, inbox string) {
 	}
 	if sender, err := rl.broker.Sender(); err == nil { // the client repeats its announcement
 		rl.members.note(name, sender.Connections(inbox), time.Now())
-	}
-}
-
-// forwardRequest delivers a pull request to a real stream. Outside a cluster it has not been diverted from there.
-func (rl *relay) forwardRequest(stream, consumer, reply string, body []byte) {
-	if !rl.api.Standalone {
-		_ = rl.api.Conn.PublishRequest(jsapi.RawPrefix+jsapi.NextEndpoint+stream+"."+consumer, reply, body) // the client retries
 	}
 }
 

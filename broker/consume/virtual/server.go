@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"geomq/broker/consume/cursors"
 	"geomq/broker/consume/demand"
 	"geomq/broker/server/datadir"
@@ -173,7 +175,7 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 			if intercepted[stream.Name] {
 				continue
 			}
-			if err := s.intercept(conn, stream.Name, &cleanup); err != nil {
+			if err := s.intercept(app, stream.Name, &cleanup); err != nil {
 				return err
 			}
 			intercepted[stream.Name] = true
@@ -196,19 +198,16 @@ func (s *Server) serve(ctx context.Context, conn *wire.Conn) error {
 }
 
 // intercept starts to serve the requests for a stream, and adds the functions that end its subscriptions to cleanup.
-func (s *Server) intercept(conn *wire.Conn, name string, cleanup *[]func()) error {
+func (s *Server) intercept(app *server.Account, name string, cleanup *[]func()) error {
 	unsubscribe, err := s.directGets.subscribe(name)
 	if err != nil {
 		return err
 	}
 	*cleanup = append(*cleanup, unsubscribe)
-	prefix, err := s.cfg.Broker.Intercept(name)
-	if err != nil {
-		return err
-	}
-	prefix += name + "."
-	unsubscribe, err = s.relay.subscribe(conn, prefix+"*", func(m *wire.Msg) {
-		s.relay.pull(name, string(m.Subject[len(prefix):]), string(m.Reply), m.Body)
+	// Only the client's own broker serves it. Otherwise consecutive batches could overtake each other.
+	prefix := jsapi.Prefix + jsapi.NextEndpoint + name + "."
+	unsubscribe, err = embedded.SubscribeLocally(app, prefix+"*", func(subject, reply, _, body []byte) {
+		s.relay.pull(name, string(subject[len(prefix):]), string(reply), body)
 	})
 	if err == nil {
 		*cleanup = append(*cleanup, unsubscribe)

@@ -29,7 +29,7 @@ type EarlyRequests struct {
 func (e *EarlyRequests) Hold(app *server.Account, subjects []string) error {
 	e.take() // those of the previous server have lost their clients
 	for _, subject := range subjects {
-		unsubscribe, err := private.Subscribe(app, subject, e.add)
+		unsubscribe, err := private.SubscribeLocally(app, subject, e.add)
 		if err != nil {
 			return err
 		}

@@ -61,8 +61,6 @@ type Gate struct {
 	// suspended counts the calls of Suspend for each topic. Its mapping then blocks it, whatever spread says.
 	suspended map[geo.Topic]int
 	routers   []*keyRouter // route messages to queues by a header
-	// virtual are the streams of Intercept.
-	virtual map[string]bool
 	// withheld are the streams that clients may not read, and withheldWhy the reason.
 	withheld    []string
 	withheldWhy atomic.Pointer[string]
@@ -72,7 +70,7 @@ type Gate struct {
 
 // New returns a Gate. Use Install to apply it to a server.
 func New(cfg Config) *Gate {
-	g := &Gate{cfg: cfg, blocked: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}, virtual: map[string]bool{}}
+	g := &Gate{cfg: cfg, blocked: map[geo.Topic]bool{}, spread: map[geo.Topic][]Mapping{}}
 	for _, name := range cfg.Protected {
 		g.Protect(name)
 	}
@@ -170,11 +168,6 @@ func (g *Gate) Install(s *server.Server, use func()) error {
 	}
 	if err := g.redirectConsumerAPI(s); err != nil {
 		return err
-	}
-	for name := range g.virtual {
-		if err := g.redirectPulls(s, name); err != nil {
-			return err
-		}
 	}
 	app, err := s.LookupAccount(datadir.AppAccount)
 	if err != nil {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"geomq/geo"
@@ -130,18 +129,4 @@ func TestWithheldStreamRefusesReadsWithAReason(t *testing.T) {
 	must.NoError(t, s.Withhold(nil, reason))
 	s.serveGets()
 	check(false, reads...)
-}
-
-// The server compares each message of Raft with every mapping of the system account.
-func TestVirtualStreamsAddNoMappingsToTheSystemAccount(t *testing.T) {
-	t.Parallel()
-	s := newGatedServer(t, Config{})
-	count := func() int {
-		return len(must.Get(s.server.Accountz(&server.AccountzOptions{Account: "SYS"}))(t).Account.Mappings)
-	}
-	before := count()
-	must.NoError(t, s.Intercept("BILLS"))
-	if after := count(); after != before {
-		t.Errorf("there are %d mappings instead of %d", after, before)
-	}
 }

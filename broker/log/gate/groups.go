@@ -64,28 +64,6 @@ func (g *Gate) Forget(names []string) {
 	g.admissions.Remove(names)
 }
 
-// PullPrefix returns the prefix to which this broker of a cluster redirects its clients' pull requests for virtual streams.
-// If any broker served them, consecutive batches could overtake each other.
-func (g *Gate) PullPrefix() string {
-	return "GEOMQ.API.PULL." + g.cfg.Token("pulls at "+g.cfg.Name) + "."
-}
-
-// Intercept redirects the pull requests for a virtual stream to PullPrefix. Only a broker of a cluster needs that.
-func (g *Gate) Intercept(name string) error {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	g.virtual[name] = true
-	return g.redirectPulls(g.cfg.Server(), name)
-}
-
-func (g *Gate) redirectPulls(s *server.Server, name string) error {
-	pulls := jsapi.NextEndpoint + name + ".>"
-	if err := g.redirect(s, pulls, g.PullPrefix()+name+".>"); err != nil {
-		return fmt.Errorf("intercept the requests for stream %s: %w", name, err)
-	}
-	return nil
-}
-
 // redirect maps an endpoint of account APP, with and without the domain. Each message of that account is compared with every mapping.
 func (g *Gate) redirect(s *server.Server, endpoint, destination string) error {
 	app, err := s.LookupAccount(datadir.AppAccount)

@@ -15,6 +15,11 @@ func Subscribe(account *server.Account, subject string, handler func(subject, re
 	return private.Subscribe(account, subject, handler)
 }
 
+// SubscribeLocally is like Subscribe, but receives no messages from the other brokers.
+func SubscribeLocally(account *server.Account, subject string, handler func(subject, reply, header, body []byte)) (unsubscribe func(), err error) {
+	return private.SubscribeLocally(account, subject, handler)
+}
+
 // Subscribers reports whether a connection has subscribed to a subject.
 type Subscribers = private.Subscribers
 

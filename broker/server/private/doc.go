@@ -10,7 +10,8 @@
 //     cannot send to an inbox under another subject, and is limited to max_payload. A leaf connection would add a socket to each delivery.
 //   - ackroute.go routes the acknowledgements of a standalone broker under one subject. Each has a subject of its own, which otherwise
 //     misses the server's cache of matches. That makes Consume 1.5 times as fast.
-//   - subscribe.go receives messages on the publisher's goroutine. A connection would copy and parse each.
+//   - subscribe.go receives messages on the publisher's goroutine. A connection would copy and parse each. It can also subscribe at one
+//     server of a cluster only. That otherwise takes a subject mapping, with which the server compares every message of the account.
 //   - listeners.go finds the subscriptions to a subject. SubscriptionInterest also counts wildcards, and names no connection.
 //   - subscribers.go tells the subscriptions of connections from those of streams. Subsz lists all of them for each question.
 //   - connections.go and socket.go read a connection's backlog, and reach its socket. The public API can only disconnect a client.

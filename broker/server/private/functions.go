@@ -41,6 +41,11 @@ func SendAsServer(s *server.Server, account *server.Account, subject string, bod
 //go:linkname subscribeInternal github.com/nats-io/nats-server/v2/server.(*Account).subscribeInternal
 func subscribeInternal(account *server.Account, subject string, handler func(_, _ unsafe.Pointer, _ *server.Account, _, _ string, _ []byte)) (unsafe.Pointer, error)
 
+// subscribeAs adds a subscription to a client. If local is set, other servers do not learn of it.
+//
+//go:linkname subscribeAs github.com/nats-io/nats-server/v2/server.(*client).processSub
+func subscribeAs(client unsafe.Pointer, subject, queue, id []byte, handler func(_, _ unsafe.Pointer, _ *server.Account, _, _ string, _ []byte), local bool) (unsafe.Pointer, error)
+
 //go:linkname unsubscribeInternal github.com/nats-io/nats-server/v2/server.(*Account).unsubscribeInternal
 func unsubscribeInternal(account *server.Account, subscription unsafe.Pointer)
 

@@ -89,12 +89,24 @@ func (l *Listeners) Besides(subject []byte, connection uint64) bool {
 
 // InternalConnection returns the ID of the connection that holds the account's subscriptions of [Subscribe].
 func (l *Listeners) InternalConnection() (uint64, error) {
-	sub, err := subscribeInternal(l.app, "geomq.unused", func(_, _ unsafe.Pointer, _ *server.Account, _, _ string, _ []byte) {})
+	client, err := l.internalClient()
 	if err != nil {
 		return 0, err
 	}
+	return *(*uint64)(unsafe.Add(client, l.id)), nil
+}
+
+func (l *Listeners) internalClient() (unsafe.Pointer, error) {
+	if client, err := lockedField(reflect.ValueOf(l.app), "ic"); err == nil {
+		return client.UnsafePointer(), nil
+	}
+	// The server creates it with the first subscription.
+	sub, err := subscribeInternal(l.app, "geomq.unused", func(_, _ unsafe.Pointer, _ *server.Account, _, _ string, _ []byte) {})
+	if err != nil {
+		return nil, err
+	}
 	defer unsubscribeInternal(l.app, sub)
-	return *(*uint64)(unsafe.Add(l.clientOf(sub), l.id)), nil
+	return l.clientOf(sub), nil
 }
 
 func (l *Listeners) clientOf(subscription unsafe.Pointer) unsafe.Pointer {
