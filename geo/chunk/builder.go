@@ -2,8 +2,8 @@ package chunk
 
 import (
 	"fmt"
-	"sort"
 	"slices"
+	"sort"
 	"strings"
 
 	"geomq/geo"

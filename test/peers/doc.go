@@ -23,7 +23,7 @@
 //   - nats reads 200,000 messages with a durable consumer on ORDERS, in one of three regions, and on a plain
 //     nats-server. It also reads 2,000 one at a time, with confirmed acknowledgements, and all with an ordered consumer.
 //   - nats-replicated does the same with three brokers in that region, and a plain cluster of three.
-//   - nats-synced and nats-synced-replicated publish 2,000 messages one at a time to the same deployments. Plain NATS has
+//   - nats-synced and nats-synced-replicated publish 2,000 messages one at a time to one such region. Plain NATS has
 //     sync_interval: always.
 //   - groups creates 100 durable consumers (-groups) on such clusters, each with a topic and a member of its own. geomq's
 //     log has four queues. It measures the three brokers for 15 s while they are idle, and for 15 s at one message per

@@ -33,6 +33,8 @@ type binary struct {
 	program string
 	// syncsAlways makes plain NATS sync each write.
 	syncsAlways bool
+	// oneRegion makes startStreamServer leave out geomq's other regions.
+	oneRegion bool
 }
 
 func (o options) binaries() []binary {

@@ -38,11 +38,18 @@ func startStreamServer(ctx context.Context, s *session, b binary, brokers int, c
 		return startPlainNATS(ctx, s, b, brokers)
 	}
 	topology := lab.Topology{Regions: []geo.Region{originRegion, replicaRegion, thirdRegion}, BrokersIn: map[geo.Region]int{originRegion: brokers}}
+	if b.oneRegion {
+		topology.Regions = topology.Regions[:1]
+	}
 	d, err := s.deploy(ctx, b, topology, configure)
 	if err != nil {
 		return streamServer{}, err
 	}
-	client, err := s.connect(ctx, d.nodes[0].NATS+","+d.nodes[brokers].NATS)
+	addresses := d.nodes[0].NATS
+	if !b.oneRegion {
+		addresses += "," + d.nodes[brokers].NATS
+	}
+	client, err := s.connect(ctx, addresses)
 	return streamServer{d.system, client, d.nodes}, err
 }
 

@@ -13,12 +13,14 @@ import (
 	"geomq/internal/tool/lab"
 )
 
-// compareLonePublishers publishes one message at a time to geomq, and to plain NATS with sync_interval: always.
+// compareLonePublishers publishes one message at a time to geomq, and to plain NATS with sync_interval: always. Each is one region,
+// because the syncs of a replica on the same disk would delay the publisher.
 func compareLonePublishers(brokers int) func(context.Context, *session) error {
 	return func(ctx context.Context, s *session) error {
 		var all []streamServer
 		for _, b := range s.streamBinaries() {
 			b.syncsAlways = true
+			b.oneRegion = true
 			server, err := startStreamServer(ctx, s, b, brokers, nil)
 			if err != nil {
 				return err
