@@ -102,6 +102,7 @@ func (a *Appender) Append(ctx context.Context, entries []entry.Entry) error {
 // AppendChunks is like Append for the entries of consecutive chunks, whose Kept is their Time plus skew. A replica stores their
 // compressed bytes. An origin needs their message IDs, so it decodes them.
 func (a *Appender) AppendChunks(ctx context.Context, chunks []chunk.Packed, skew time.Duration) error {
+	const chunkOverhead = 4 << 10 // usually enough for its header and summary
 	if !a.verbatim {
 		return a.appendDecoded(ctx, chunks, skew)
 	}
@@ -109,7 +110,11 @@ func (a *Appender) AppendChunks(ctx context.Context, chunks []chunk.Packed, skew
 	defer a.mu.Unlock()
 	now := time.Now().UnixNano()
 	last := a.Applied()
-	var export []byte
+	size := 0
+	for _, packed := range chunks {
+		size += len(packed.Sections) + chunkOverhead
+	}
+	export := make([]byte, 0, size)
 	var decoder chunk.Decoder
 	for _, packed := range chunks {
 		if packed.Offsets.First != last+1 {

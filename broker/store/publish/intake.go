@@ -17,8 +17,8 @@ const (
 	intakeDelay = 10 * time.Millisecond
 	// Beyond maxIntake bytes, messages are dropped without a reply.
 	maxIntake = 256 << 20
-	// intakeBlock is the largest allocation that several messages share.
-	intakeBlock = 256 << 10
+	// intakeBlock is the largest allocation that several messages share, or that is reused.
+	intakeBlock = 4 << 20
 )
 
 // intake passes messages from the goroutines that read connections and routes to one that calls the Ingester. That can wait for
@@ -97,7 +97,7 @@ func (a *arrivals) copy(b []byte) []byte {
 
 // reset keeps the memory of an ordinary load.
 func (a *arrivals) reset() {
-	if a.size > maxPooledReplies || cap(a.block) > intakeBlock {
+	if a.size > intakeBlock || cap(a.block) > intakeBlock {
 		*a = arrivals{}
 		return
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"hash/crc32"
+	"slices"
 )
 
 // A file is a sequence of records, which zeros may follow. Integers are little-endian.
@@ -101,6 +102,7 @@ type encoder struct {
 
 func (e *encoder) add(k kind, data []byte, fields ...uint64) {
 	start := len(e.buffer)
+	e.buffer = slices.Grow(e.buffer, headerSize+8*len(fields)+len(data)+1) // at once, so that data is not copied again
 	e.buffer = append(e.buffer, make([]byte, headerSize)...)
 	for _, field := range fields {
 		e.buffer = binary.LittleEndian.AppendUint64(e.buffer, field)
