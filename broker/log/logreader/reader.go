@@ -112,7 +112,10 @@ func (r *Reader) StopAtDamage(reasons part.Reasons) {
 
 // BypassCache makes the Reader read the disk where it can, until it reaches the log's end. A slow scan then does not evict the
 // chunks of other readers.
-func (r *Reader) BypassCache() { r.batch.Uncached = true }
+func (r *Reader) BypassCache() {
+	r.batch.Uncached = true
+	r.batch.Sequential = true // or a chunk that two batches share would be decoded twice
+}
 
 // Next waits for entries and returns some. They are valid until the next call. An error of ctx leaves the Reader usable. After
 // ErrReader or jsapi.ErrClosed, open a new Reader after the last entry received.

@@ -202,7 +202,7 @@ func (s *Store) Export(ctx context.Context, stream string, r geo.Range, each fun
 	if err != nil {
 		return err
 	}
-	batch := part.Batch{Uncached: true}
+	batch := part.Batch{Uncached: true, Sequential: true}
 	var m entry.Entry
 	var header []byte
 	for rest := r; rest.Len() > 0 && !batch.End; {

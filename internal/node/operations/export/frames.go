@@ -22,21 +22,23 @@ const (
 	maxFrameSize = 80 << 20
 )
 
-// FrameWriter packs entries into frames.
+// FrameWriter packs entries into frames. It compresses each frame while its caller adds the entries of the next.
 type FrameWriter struct {
-	to     io.Writer
-	packer mirror.Packer
-	codec  mirror.Codec
-	buffer []byte
+	to            io.Writer
+	packer, spare *mirror.Packer
+	packing       chan *mirror.Frame // returns the frame of spare; nil if there is none
+	buffer        []byte
 }
 
 // NewFrameWriter returns a FrameWriter that writes to to. The caller remains responsible for closing to.
-func NewFrameWriter(to io.Writer) *FrameWriter { return &FrameWriter{to: to, codec: mirror.Zstd} }
+func NewFrameWriter(to io.Writer) *FrameWriter {
+	return &FrameWriter{to: to, packer: new(mirror.Packer), spare: new(mirror.Packer)}
+}
 
 // Add buffers an entry for writing. The caller may reuse e afterwards.
 func (w *FrameWriter) Add(e *entry.Entry) error {
 	if n := w.packer.Count(); n > 0 && (w.packer.Next() != e.Offset || n == mirror.MaxEntries || w.packer.Size()+e.Size() > targetFrameSize) {
-		if err := w.flush(); err != nil {
+		if err := w.endFrame(); err != nil {
 			return err
 		}
 	}
@@ -44,21 +46,45 @@ func (w *FrameWriter) Add(e *entry.Entry) error {
 	return nil
 }
 
-func (w *FrameWriter) flush() error {
-	w.buffer = mirror.Encode(append(w.buffer[:0], 0, 0, 0, 0), w.packer.Pack(w.codec))
+// endFrame writes the previous frame, and starts to compress the buffered entries.
+func (w *FrameWriter) endFrame() error {
+	if err := w.writePacked(); err != nil || w.packer.Count() == 0 {
+		return err
+	}
+	full := w.packer
+	packing := make(chan *mirror.Frame, 1)
+	go func() { packing <- full.Pack(mirror.Zstd) }()
+	w.packer = w.spare
+	w.spare = full
+	w.packing = packing
+	return nil
+}
+
+func (w *FrameWriter) writePacked() error {
+	if w.packing == nil {
+		return nil
+	}
+	frame := <-w.packing
+	w.packing = nil
+	w.buffer = mirror.Encode(append(w.buffer[:0], 0, 0, 0, 0), frame)
 	binary.LittleEndian.PutUint32(w.buffer, uint32(len(w.buffer)-4))
 	_, err := w.to.Write(w.buffer)
 	return err
+}
+
+func (w *FrameWriter) flush() error {
+	if err := w.endFrame(); err != nil {
+		return err
+	}
+	return w.writePacked()
 }
 
 // Append copies the frames that from has, up to but without its end, and calls each with the entries of every frame
 // before it writes the frame. If from fails, only whole frames have been written, so the caller can continue with
 // another reader. The error is that of ReadFrames, of each or of the underlying writer.
 func (w *FrameWriter) Append(from io.Reader, each func([]entry.Entry) error) error {
-	if w.packer.Count() > 0 {
-		if err := w.flush(); err != nil {
-			return err
-		}
+	if err := w.flush(); err != nil {
+		return err
 	}
 	for r := (reader{from: bufio.NewReaderSize(from, 1<<20)}); ; {
 		entries, err := r.next()
@@ -80,10 +106,8 @@ func (w *FrameWriter) Append(from io.Reader, each func([]entry.Entry) error) err
 
 // Close writes the buffered entries and the terminator.
 func (w *FrameWriter) Close() error {
-	if w.packer.Count() > 0 {
-		if err := w.flush(); err != nil {
-			return err
-		}
+	if err := w.flush(); err != nil {
+		return err
 	}
 	_, err := w.to.Write(make([]byte, 4))
 	return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -65,9 +66,31 @@ type browser struct {
 	deadline time.Time
 }
 
+// candidates yields the entries in r. If this broker has a copy of them, it skips the runs that the copy's summaries rule out.
+func (b browser) candidates(ctx context.Context, r geo.Range) iter.Seq2[*entry.Entry, error] {
+	local, err := b.log.Store.Broker.Store().Open(b.log.ID())
+	if b.filter == "" || err != nil || local.Extent().First > r.First || local.Extent().Last < r.Last {
+		return logs.Entries(ctx, b.log, r)
+	}
+	return func(yield func(*entry.Entry, error) bool) {
+		for rest := r; rest.Len() > 0; {
+			run := local.NextSpan(geo.Topics{b.filter}, rest)
+			if run.Len() == 0 {
+				return
+			}
+			for e, err := range logs.Entries(ctx, b.log, run) {
+				if !yield(e, err) || err != nil {
+					return
+				}
+			}
+			rest.First = run.Last + 1
+		}
+	}
+}
+
 // forwards returns the first matching messages in r, and the first offset that it has not scanned.
 func (b browser) forwards(ctx context.Context, r geo.Range, limit int) (found []api.Message, next geo.Offset, err error) {
-	for e, err := range logs.Entries(ctx, b.log, r) {
+	for e, err := range b.candidates(ctx, r) {
 		if err != nil {
 			return nil, 0, err
 		}
@@ -88,7 +111,7 @@ func (b browser) backwards(ctx context.Context, r geo.Range, limit int) (found [
 	for size := geo.Offset(limit); lowest > r.First && (lowest > r.Last || time.Now().Before(b.deadline)); size *= 2 {
 		window := geo.Range{First: lowest - min(size, lowest-r.First), Last: lowest - 1}
 		var newest []api.Message
-		for e, err := range logs.Entries(ctx, b.log, window) {
+		for e, err := range b.candidates(ctx, window) {
 			if err != nil {
 				return nil, 0, err
 			}

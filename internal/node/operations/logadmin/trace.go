@@ -5,6 +5,8 @@ import (
 	"context"
 	"iter"
 	"regexp"
+	"runtime"
+	"sync"
 	"time"
 
 	"geomq/geo"
@@ -13,8 +15,14 @@ import (
 	"geomq/internal/node/service/logs"
 )
 
-// tracePageTimeout limits the scan for one page. The caller then requests the rest.
-const tracePageTimeout = 3 * time.Second
+const (
+	// tracePageTimeout limits the scan for one page. The caller then requests the rest.
+	tracePageTimeout = 3 * time.Second
+	// Decompression takes most of the time, so up to maxTraceScans goroutines each scan a window of consecutive offsets. A
+	// page ends with the first incomplete window, so maxTraceWindow bounds the work that is discarded.
+	maxTraceScans  = 4
+	maxTraceWindow = 1 << 18
+)
 
 // Trace searches this region's copy of a log for a message. It scans, because IDs are not indexed. The result has no
 // information about groups.
@@ -27,25 +35,60 @@ func (svc *Service) Trace(ctx context.Context, q api.TraceQuery) (api.TracePage,
 	if err != nil {
 		return api.TracePage{}, err
 	}
-	page, deadline := api.TracePage{}, time.Now().Add(tracePageTimeout)
-	matches := idMatcher(q.ID)
+	var page api.TracePage
+	for deadline := time.Now().Add(tracePageTimeout); r.Len() > 0; {
+		if time.Now().After(deadline) {
+			page.Rest = &r
+			break
+		}
+		scans := make([]traceScan, min(runtime.GOMAXPROCS(0), maxTraceScans))
+		size := geo.Offset(min(r.Len()/uint64(len(scans)), maxTraceWindow))
+		var running sync.WaitGroup
+		for i := range scans {
+			window := geo.Range{First: r.First, Last: min(r.Last, r.First+size)}
+			r.First = window.Last + 1
+			running.Go(func() { scans[i] = scanForID(ctx, log, window, q.ID, deadline) })
+		}
+		running.Wait()
+		for _, scan := range scans {
+			if scan.err != nil {
+				return page, scan.err
+			}
+			page.Read += scan.Read
+			page.Entries = append(page.Entries, scan.Entries...)
+			if scan.Rest != nil {
+				page.Rest = &geo.Range{First: scan.Rest.First, Last: r.Last}
+				return page, nil
+			}
+		}
+	}
+	return page, nil
+}
+
+type traceScan struct {
+	api.TracePage
+	err error
+}
+
+func scanForID(ctx context.Context, log logs.Stored, r geo.Range, id string, deadline time.Time) (scan traceScan) {
+	matches := idMatcher(id)
 	for e, err := range logs.Entries(ctx, log, r) {
 		if err != nil {
-			return page, err
+			return traceScan{err: err}
 		}
-		page.Read++
+		scan.Read++
 		if matches(e) {
-			page.Entries = append(page.Entries, api.TracedEntry{
+			scan.Entries = append(scan.Entries, api.TracedEntry{
 				Log: log.ID().Stream(), Offset: e.Offset, Time: e.When().UTC(), Subject: string(e.Subject),
 				Size: uint64(len(e.Subject) + len(e.Header) + len(e.Body)),
 			})
 		}
-		if page.Read%1024 == 0 && e.Offset < r.Last && time.Now().After(deadline) {
-			page.Rest = &geo.Range{First: e.Offset + 1, Last: r.Last}
+		if scan.Read%1024 == 0 && e.Offset < r.Last && time.Now().After(deadline) {
+			scan.Rest = &geo.Range{First: e.Offset + 1, Last: r.Last}
 			break
 		}
 	}
-	return page, nil
+	return scan
 }
 
 // Newest yields the entries in the range and period of q, for a search that may be abandoned. A log can only be read

@@ -17,6 +17,8 @@ const (
 	readTimeout = 3 * time.Second
 	// maxReadAttempts is how often a stalled read is attempted.
 	maxReadAttempts = 3
+	// longScan is the number of offsets from which a scan would evict the chunks that consumers need from the cache.
+	longScan = 4 * geo.BlockSize
 )
 
 var ErrStalled = errors.New("the log changed while it was being read, or its broker has stalled: read it again")
@@ -63,6 +65,9 @@ func (s *entryScan) read(ctx context.Context) error {
 		return err
 	}
 	defer reader.Close()
+	if s.last-s.next >= longScan {
+		reader.BypassCache()
+	}
 	for s.next <= s.last {
 		batch, err := nextStored(ctx, reader)
 		if damage, is := errors.AsType[*part.DamageError](err); is && damage.Offset > s.last {
