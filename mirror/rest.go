@@ -112,8 +112,8 @@ func (l *Link) checkRest(holder geo.Region, ended *Ended, asked time.Time) {
 	}
 }
 
-// wakeIfSilent ends the rests of links after a query to their origin has failed. If any link has heard it recently, it is only busy, and
-// waking all of them would add to its load.
+// wakeIfSilent ends the rests of links after a query to their origin has failed. If any link has recently received from it, it is only
+// busy, and waking all of them would add to its load.
 func wakeIfSilent(holder geo.Region, links []*Link) {
 	var resting []*Link
 	for _, l := range links {

@@ -31,7 +31,7 @@ type Teams struct {
 	known     atomic.Pointer[map[string]rights]
 
 	mu   sync.Mutex // guards the fields below and serializes changes
-	logs []string   // stream names
+	logs []string   // stream names, sorted
 	// virtual holds the virtual streams that each team can consume.
 	virtual  map[string][]string
 	accounts map[string]*account
@@ -130,10 +130,11 @@ func (t *Teams) Serve(conn *nats.Conn, streams *ClientStreams) error {
 func (t *Teams) AddLog(stream string) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if slices.Contains(t.logs, stream) {
+	at, found := slices.BinarySearch(t.logs, stream)
+	if found {
 		return nil
 	}
-	t.logs = append(t.logs, stream)
+	t.logs = slices.Insert(t.logs, at, stream)
 	errs := []error{t.subscribe(t.subjectsOf([]string{stream}))}
 	for name, account := range t.accounts {
 		errs = append(errs, account.add(t.localMappings(name, []string{stream})))

@@ -139,9 +139,12 @@ func (m *Member) receiveRaft(msg *message) error {
 	return nil
 }
 
-// noteSilence tells the pacer how long a follower has not heard its leader, or a leader any follower. Only a silence within one term
-// counts, so the failure of a leader does not slow down the election after the next one.
+// noteSilence passes the time since the previous heartbeat, or at a leader since the previous response, to the pacer. Only a gap within
+// one term counts, so the failure of a leader does not slow down the election after the next one.
 func (m *Member) noteSilence(rm *raftpb.Message) {
+	if rm.GetType() != raftpb.MsgHeartbeat && rm.GetType() != raftpb.MsgHeartbeatResp {
+		return
+	}
 	status := m.node.BasicStatus()
 	isHeartbeat := rm.GetType() == raftpb.MsgHeartbeat && rm.GetFrom() == status.Lead
 	isResponse := rm.GetType() == raftpb.MsgHeartbeatResp && m.isLeader()
