@@ -105,3 +105,13 @@ func withoutTracing(block []byte) []byte {
 	}
 	return slices.Concat(block[:start], []byte(server.MsgTraceDestDisabled), block[end:])
 }
+
+// isOnlyTraced reports whether the server would trace a message without delivering it.
+func isOnlyTraced(block []byte) bool {
+	only := bytes.TrimSpace(headerValue(block, server.MsgTraceOnly))
+	switch string(bytes.ToLower(only)) {
+	case "1", "true", "on":
+		return !bytes.Equal(withoutTracing(block), block)
+	}
+	return false
+}

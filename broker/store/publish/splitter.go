@@ -286,6 +286,10 @@ func (s *Splitter) split(c *splitterConn, r *splitRequest, messages []batch.Mess
 		if newSubject || to.route.Spread.Header != "" {
 			to.queue = to.route.QueueOf(subject, m.Header, turn)
 		}
+		if isOnlyTraced(m.Header) {
+			r.results[i] = batch.Result{Status: batch.Refused, Code: 400, Description: "a batch cannot be traced; publish the message by itself"}
+			continue
+		}
 		if batch.FrameSize+m.Size() > maxSize { // a log's own limit is lower
 			r.results[i] = resultOf("", 0, server.NewJSStreamMessageExceedsMaximumError())
 			continue

@@ -185,6 +185,16 @@ func TestBatchNeedsTheSendersRights(t *testing.T) {
 	d.wantAck("orders.b", 2) // no copy has been stored
 }
 
+func TestBatchDoesNotStoreAMessageThatIsOnlyTraced(t *testing.T) {
+	d := newRunningDeployment(t)
+	d.runSplitter()
+	results := d.publishBatch(
+		message("orders.a", "traced", "Nats-Trace-Dest: traces", "Nats-Trace-Only: True"),
+		message("orders.a", "without a destination", "Nats-Trace-Only: true"),
+	)
+	wantResults(t, results, "refused 400/0", "stored ORDERS@us/1")
+}
+
 func TestClientsCannotSendShares(t *testing.T) {
 	d := newRunningDeployment(t)
 	denied := make(chan error, 1)
