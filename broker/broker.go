@@ -108,7 +108,7 @@ func Open(ctx context.Context, cfg Config) (*Broker, error) {
 			return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))
 		}
 	}
-	b.teams = tenants.NewTeams(b.server, cfg.clustered(), cfg.Users.BrokerTeams())
+	b.teams = tenants.NewTeams(b.server, cfg.Cluster, cfg.clustered(), cfg.Users.BrokerTeams())
 	b.openLogins()
 	if err := b.convert(ctx); err != nil {
 		return nil, fmt.Errorf("open broker %s: %w", cfg.Name, errors.Join(err, lock.Close()))

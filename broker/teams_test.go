@@ -2,6 +2,7 @@ package broker
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
@@ -19,6 +20,7 @@ import (
 	"geomq/geo"
 	"geomq/geo/users"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // shop may use the log of these tests, stock may not.
@@ -87,6 +89,24 @@ func TestTeamsInCluster(t *testing.T) {
 		useLog(t, c, js)
 		useOwn(t, js, 1+i)
 		fetchOneByOne(t, js, fmt.Sprint("single", i))
+		wantLocalPulls(t, c, "$JS.API.")
+		wantLocalPulls(t, c, "$JS."+b.cfg.Cluster+".API.")
+	}
+}
+
+// wantLocalPulls checks that a pull request is mapped to the client's broker. Relayed by any broker, batches could overtake each other.
+func wantLocalPulls(t *testing.T, c *nats.Conn, api string) {
+	t.Helper()
+	traces := must.Get(c.SubscribeSync(nats.NewInbox()))(t)
+	header := nats.Header{server.MsgTraceDest: {traces.Subject}, server.MsgTraceOnly: {"true"}}
+	must.NoError(t, c.PublishMsg(&nats.Msg{Subject: api + "CONSUMER.MSG.NEXT." + orders.Stream() + ".any", Header: header}))
+	var trace server.MsgTraceEvent
+	for trace.Ingress() == nil || trace.Ingress().Kind != server.CLIENT {
+		trace = server.MsgTraceEvent{}
+		must.NoError(t, json.Unmarshal(must.Get(traces.NextMsgWithContext(deadline(t)))(t).Data, &trace))
+	}
+	if mapping := trace.SubjectMapping(); mapping == nil || !strings.HasPrefix(mapping.MappedTo, "$JS.AT.") {
+		t.Errorf("a pull request below %s is mapped to %+v", api, mapping)
 	}
 }
 

@@ -23,6 +23,10 @@ type account struct {
 	of, logs *server.Account
 	imports  []string // subjects that it may publish to in the logs' account
 	mapped   map[string]string
+	// domain is as in Teams, or empty if there are no localMappings.
+	domain string
+	// reordered is set while the server's own mapping for the domain's consumers may precede others.
+	reordered bool
 }
 
 // mappings returns the mappings of a team's account: its blocked topics and localMappings. The caller must hold t.mu.
@@ -45,6 +49,9 @@ func (t *Teams) localMappings(name string, streams []string) map[string]string {
 	for _, stream := range t.readable(team, streams) {
 		for _, subject := range localSubjects(stream) {
 			all[subject] = t.here + strings.Replace(subject, "*", "{{wildcard(1)}}", 1)
+			if endpoint, isRequest := strings.CutPrefix(subject, jsapi.Prefix); isRequest {
+				all[t.domain+endpoint] = all[subject] // the server maps a message only once
+			}
 		}
 	}
 	return all
@@ -56,6 +63,7 @@ func (a *account) remap(wanted map[string]string) error {
 		if wanted[from] == "" {
 			a.of.RemoveMapping(from)
 			delete(a.mapped, from)
+			a.reordered = true
 		}
 	}
 	return a.add(wanted)
@@ -71,7 +79,16 @@ func (a *account) add(wanted map[string]string) error {
 			return err
 		}
 		a.mapped[from] = to
+		a.reordered = true
 	}
+	if a.reordered && a.domain != "" {
+		// The server uses the first match. Other domain-qualified requests for consumers briefly have no responders.
+		a.of.RemoveMapping(a.domain + "CONSUMER.>")
+		if err := a.of.AddMapping(a.domain+"CONSUMER.>", jsapi.Prefix+"CONSUMER.>"); err != nil {
+			return err
+		}
+	}
+	a.reordered = false
 	return nil
 }
 
@@ -81,6 +98,9 @@ func (t *Teams) make(s *server.Server, team rights) error {
 		made, err := open(s, team, t.batches+team.Name)
 		if err != nil {
 			return err
+		}
+		if t.clustered {
+			made.domain = t.domain
 		}
 		t.accounts[team.Name] = made
 	}

@@ -26,6 +26,7 @@ type Teams struct {
 	own    *ClientStreams        // handles requests for teams' own streams; set by Serve
 
 	clustered bool
+	domain    string // the prefix of domain-qualified API requests
 	here      string // prefix unique to this broker; see localSubjects
 	batches   string // likewise; see BatchPrefix
 	known     atomic.Pointer[map[string]rights]
@@ -40,8 +41,9 @@ type Teams struct {
 }
 
 // NewTeams returns Teams with the initial list of teams. runs returns the running server.
-func NewTeams(runs func() *server.Server, clustered bool, teams []users.Team) *Teams {
+func NewTeams(runs func() *server.Server, domain string, clustered bool, teams []users.Team) *Teams {
 	t := &Teams{server: runs, clustered: clustered, here: "$JS.AT." + rand.Text() + ".", accounts: map[string]*account{}, relays: map[string]*nats.Subscription{}}
+	t.domain = "$JS." + domain + ".API."
 	t.batches = "geomq.batch." + rand.Text() + "."
 	t.setKnown(teams)
 	return t
