@@ -51,7 +51,7 @@ type Link struct {
 	// first failure.
 	Since time.Time `json:"since,omitzero"`
 
-	// Applied is the replica's last offset. Head is the latest known last offset at From.
+	// Applied is the replica's last offset. Head is the latest known last offset at From or at the origin.
 	Applied geo.Offset `json:"applied"`
 	Head    geo.Offset `json:"head"`
 	// LagEntries and LagBytes are nil if Head is stale.
@@ -152,7 +152,7 @@ func (s *Status) Needs(from, to geo.Region, log geo.LogName) (rate float64) {
 	return rate
 }
 
-// CountLag sets the lag of l from the copies of its origin and its replica. It does nothing unless both are known.
+// CountLag sets the lag and the head of l from the copies of its origin and its replica. It does nothing unless both are known.
 func CountLag(l *Link, origin, replica *Log) {
 	if origin == nil || replica == nil || origin.Unknown || replica.Unknown {
 		return
@@ -165,4 +165,5 @@ func CountLag(l *Link, origin, replica *Log) {
 		bytes = uint64(float64(entries) * float64(origin.Bytes) / float64(origin.Entries))
 	}
 	l.LagEntries, l.LagBytes = &entries, &bytes
+	l.Head = max(l.Head, origin.Last) // a link that is not running does not learn of new entries
 }
