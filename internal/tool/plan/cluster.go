@@ -9,10 +9,10 @@ import (
 )
 
 // These are the costs of one idle broker in a cluster of three: a base, each part, and each cursor, which is one group on
-// one part. They are fitted to the comparisons logs and groups of test/peers, on a Xeon with 2 GHz.
+// one part. They are fitted to the comparisons logs and groups of test/peers, on an AMD EPYC.
 const (
-	baseCores, partCores, cursorCores    = 0.033, 0.0004, 0.00001
-	baseMemory, partMemory, cursorMemory = 18 << 20, 460 << 10, 10 << 10
+	baseCores, partCores, cursorCores    = 0.045, 0.00025, 0.000007
+	baseMemory, partMemory, cursorMemory = 20 << 20, 300 << 10, 8 << 10
 )
 
 // These are the largest sizes in docs/performance.md.

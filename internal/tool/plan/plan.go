@@ -113,12 +113,12 @@ const (
 	// creditUtilization is the share of the credit that is in flight. With 4 MiB, a link reached 65 % of the
 	// theoretical maximum at 80 ms and 70 % at 200 ms in geomq bench tuning.
 	creditUtilization = 0.65
-	// replicationLatency excludes the network. The comparison "steady" in test/peers measures a p99 of 3 to 4 ms.
-	replicationLatency = 5 * time.Millisecond
+	// replicationLatency excludes the network. The comparison "steady" in test/peers measures this p99, with a sync at each end.
+	replicationLatency = 10 * time.Millisecond
 	// maxLinkRate is the events per second of one link at 200 ms, measured with geomq bench tuning.
 	maxLinkRate = 90_000
 	// maxPublishRate is the measured rate of one client at one broker. See docs/performance.md.
-	maxPublishRate = 55_000
+	maxPublishRate = 85_000
 	// slowConfirmation is half of the default confirm.timeout.
 	slowConfirmation = time.Second
 	// freePart is the share of the disk that disk.stop_replicas leaves free.

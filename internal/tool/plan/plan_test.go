@@ -39,7 +39,7 @@ func TestPlanValues(t *testing.T) {
 		"in": {p.In.Steady, 1_000_000}, "in, catching up": {p.In.CatchUp, 10_000_000},
 		"month": {p.Month, 2 * 1e6 * 30 * 86400}, "cost": {p.Cost, 103.68},
 		"retention": {p.Retention.Hours(), 15}, "disk": {float64(p.Disk), 2000 * 15 * 3600 * 1070 / 0.9}, "region": {float64(p.Region), 3 * float64(p.Disk)},
-		"lost": {p.Lost, 50}, "lost after an outage": {p.LostCutOff, 1000 * 9 * 3600},
+		"lost": {p.Lost, 55}, "lost after an outage": {p.LostCutOff, 1000 * 9 * 3600},
 	} {
 		if math.Abs(c[0]-c[1]) > 1+c[1]/1e9 && what != "cost" || math.Abs(c[0]-c[1]) > 0.01*c[1] {
 			t.Errorf("%s: %g, not %g", what, c[0], c[1])
@@ -64,7 +64,7 @@ func TestCompressedDisk(t *testing.T) {
 func TestBusyLinkWaitsForChunks(t *testing.T) {
 	l := sampleLoad()
 	l.Rate, l.Compression = 50_000, 0
-	if p := planned(t, l); math.Abs(p.Lost-3500) > 1 || p.Steady != chunkRatio {
+	if p := planned(t, l); math.Abs(p.Lost-3750) > 1 || p.Steady != chunkRatio {
 		t.Errorf("%g messages are lost, and the compression is %g", p.Lost, p.Steady)
 	}
 }
@@ -111,7 +111,7 @@ func TestWarnings(t *testing.T) {
 		"too short for this outage": func(l *Load) { l.Retention = time.Hour },
 		"add queues":                func(l *Load) { l.Rate = 20_000 },
 		"has no replica":            func(l *Load) { l.Regions, l.Writers = 1, 1 },
-		"several brokers":           func(l *Load) { l.Rate = 80_000 },
+		"several brokers":           func(l *Load) { l.Rate = 100_000 },
 		"no credit is large enough": func(l *Load) { l.Size, l.RTT = 1<<20, 2*time.Second },
 	} {
 		l := sampleLoad()
@@ -177,7 +177,7 @@ func TestPlanEstimatesMemoryAndRebuild(t *testing.T) {
 	l.Regions, l.Writers = 1, 1
 	for what, c := range map[string][2]float64{
 		"memory":                  {base.Memory, 391 << 20},
-		"own log, small messages": {small.Rebuild.OwnSeconds, 720},
+		"own log, small messages": {small.Rebuild.OwnSeconds, 600},
 		"own log, large messages": {base.Rebuild.OwnSeconds, 1207},
 		"all logs":                {base.Rebuild.AllSeconds, 2414},
 		"bandwidth":               {base.Rebuild.Bandwidth, 22_365_000},
@@ -194,7 +194,7 @@ func TestIdleCostIsWithin30PercentOfMeasurements(t *testing.T) {
 	for _, m := range []struct {
 		logs, queues, groups int
 		cores, mib           float64
-	}{{1, 4, 1, 0.10, 69}, {8, 4, 8, 0.26, 189}, {25, 4, 25, 0.50, 455}, {100, 1, 100, 0.55, 487}, {1, 4, 1000, 0.52, 428}} {
+	}{{1, 4, 1, 0.16, 64}, {8, 4, 8, 0.21, 178}, {25, 4, 25, 0.37, 348}, {100, 1, 100, 0.37, 345}, {1, 4, 1000, 0.39, 370}} {
 		l := sampleLoad()
 		l.Logs = m.logs
 		l.Queues = m.queues

@@ -6,9 +6,8 @@ const (
 	idleMemory, logMemory, busyMemory = 60 << 20, 1 << 20, 256 << 20
 	// raftMemory is the additional use of a busy broker in a cluster.
 	raftMemory = 72 << 20
-	// rebuildRate is the messages per second that an origin with an empty disk fetches. Measured: 13 s of CPU time per
-	// million messages of 250 bytes.
-	rebuildRate = 75_000
+	// rebuildRate is the messages per second that an origin with an empty disk fetches. See docs/performance.md.
+	rebuildRate = 90_000
 	// rebuildBytes limits that rate for larger messages. It is maxLinkRate in uncompressed bytes per second.
 	rebuildBytes = maxLinkRate * (437 + wireOverhead)
 )
