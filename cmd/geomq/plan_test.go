@@ -38,14 +38,14 @@ func TestPlanReportsAllFlagErrors(t *testing.T) {
 func TestPlanShowsMemoryAndRebuild(t *testing.T) {
 	args := []string{"plan", "--rate", "1k/s", "--size", "100B", "--rtt", "80ms", "--outage", "9h"}
 	r := newCLI(nil).run(t.Context(), args...)
-	contains(t, r.out, "Memory", "at least 12", "about 36")
+	contains(t, r.out, "Memory", "at least 10", "about 30")
 	r = newCLI(nil).run(t.Context(), append(args, "--json")...)
 	var reported struct {
 		Memory  float64 `json:"memory_bytes"`
 		Rebuild map[string]float64
 	}
 	if err := json.Unmarshal([]byte(r.out), &reported); err != nil || reported.Memory != 319<<20 ||
-		reported.Rebuild["own_log_seconds"] != 720 || reported.Rebuild["all_logs_seconds"] != 2160 {
+		reported.Rebuild["own_log_seconds"] != 600 || reported.Rebuild["all_logs_seconds"] != 1800 {
 		t.Errorf("%v: %+v", err, r)
 	}
 	contains(t, newCLI(nil).run(t.Context(), append(args, "--regions", "1")...).out, "restore a backup")
