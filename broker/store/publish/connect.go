@@ -42,7 +42,7 @@ type Broker struct {
 // SendQueue sends messages in order and receives them, in the logs' account of one server. It is implemented by embedded.Sender.
 //
 // A connection would do, but the server compares each of its messages with all subject mappings. With a single log, that is a tenth
-// of the cost of a publish, and each further log adds mappings. Copying the publishes to it and parsing them again costs a fifth.
+// of the cost of a publish, and each further log adds mappings. It would also have to parse each publish again.
 type SendQueue interface {
 	Send(inbox, subject, reply string, header, body []byte)
 	// Subscribe calls handler on the goroutine of each publisher. A call may begin shortly after unsubscribe has returned.
