@@ -45,7 +45,6 @@ var (
 	connOptions  = memberAt[server.ClientOpts]("opts")
 	connQueued   = memberAt[int64]("outBytes")
 	connPending  = memberAt[int64]("out", "pb")
-	connLimit    = memberAt[int64]("out", "mp")
 	connStall    = memberAt[chan struct{}]("out", "stc")
 )
 
