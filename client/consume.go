@@ -36,6 +36,8 @@ type FollowConfig struct {
 	// Streams are the exact names of additional streams to read. Log may be empty if they are set.
 	Streams []string
 	From    Start
+	// To, unless it is zero, makes the reader return at a position instead of waiting for new messages.
+	To End
 	// Cursor resumes from a Received.Cursor. CommitLogs created since then are read from the beginning, or from the time
 	// at which the first reader started with FromNew or FromTime.
 	Cursor Cursor
@@ -76,7 +78,9 @@ type follower struct {
 	// positions holds the resume position of each stream.
 	positions map[string]readPosition
 	// from is the start in the streams that have no position yet.
-	from     geo.Moment
+	from geo.Moment
+	// ends has the last offset to read in each stream that has not reached cfg.To yet. It is nil without cfg.To.
+	ends     map[string]geo.Offset
 	started  bool // a region with the requested log was reached
 	at       Broker
 	picker   addressPicker
@@ -115,7 +119,7 @@ func Consume(ctx context.Context, cfg FollowConfig, each func(Received) error) e
 }
 
 // Follow calls each for every message, in offset order within a CommitLog, and waits for new messages, reconnecting
-// after outages. CommitLogs created later are read from the beginning, or from the time of FromNew or FromTime. It returns nil after Max messages, the unwrapped
+// after outages. CommitLogs created later are read from the beginning, or from the time of FromNew or FromTime. It returns nil after Max messages or at To, the unwrapped
 // error of each, ctx's error when ctx ends, or an error that wraps ErrSubject (for the filter), ErrCursor,
 // ErrUnreachable, ErrNoLog or ErrWithheld.
 func Follow(ctx context.Context, cfg FollowConfig, each func(Received) error) error {

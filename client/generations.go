@@ -26,6 +26,8 @@ type streamReader struct {
 	source
 	log geo.CommitLog // zero if the stream is not a CommitLog
 	at  readPosition  // the start position
+	// until is the last offset to read, or 0 to wait for new entries.
+	until geo.Offset
 	// position is the last offset that was delivered or skipped.
 	position atomic.Uint64
 	// saved is the history at the start position, and compared the end of the stream when it was last compared with that.
@@ -82,6 +84,9 @@ func (s *session) awaitGeneration(ctx context.Context, r *streamReader, offset g
 		return nil
 	}
 	for _, former := range r.table.Former(r.log, offset) {
+		if s.cfg.To.isSet { // all readers have been started
+			break
+		}
 		ready := func() bool { return !s.wantsAll(former) || s.hasReader(former.Stream()) || s.isGone(former.Stream()) }
 		if !sys.Poll(ctx, generationPollInterval, ready) {
 			return ctx.Err()

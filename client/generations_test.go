@@ -83,6 +83,10 @@ func TestKeyOrderIsKeptAcrossRepartitioning(t *testing.T) {
 	for range 5 {
 		check("from the beginning", FollowConfig{Max: n}, 1)
 	}
+	if got := follow(t, FollowConfig{URL: b.url(), Log: "ORDERS", To: ToEnd()})["us-east"]; len(got) != n {
+		t.Fatalf("%d of %d entries were read up to the end", len(got), n)
+	}
+	check("to the end", FollowConfig{To: ToEnd()}, 1)
 	check("with a filter", FollowConfig{Max: n, Filter: "*.key"}, 1)
 	check("without the first queue", FollowConfig{Max: 500, Streams: []string{"ORDERS-0@us-east", "ORDERS-1@us-east"}, Origins: []geo.Region{"none"}}, 401)
 }

@@ -48,6 +48,8 @@ type Received struct {
 	storedLocally time.Time // when the region that it was read from stored it
 	// resumes is set for the first entry after reading has started or resumed.
 	resumes bool
+	// isEnd marks a Received that is no message, but follows the last one of its Stream.
+	isEnd bool
 }
 
 // Age returns the time from when the origin stored the message until it arrived here.

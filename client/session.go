@@ -75,6 +75,9 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 			return false, why
 		}
 	}
+	if sources, err = s.withinEnd(inner, sources); err != nil {
+		return false, err
+	}
 	if f.cfg.From.new && !f.started && len(f.cfg.Cursor) == 0 && f.from.Since == 0 {
 		f.from = now(inner, nc, sources)
 	}
@@ -89,7 +92,9 @@ func (f *follower) session(ctx context.Context, each func(Received) error) (fina
 	}
 	f.started = true
 	f.picker.served()
-	s.readers.Go(func() { s.rediscover(inner) })
+	if !f.cfg.To.isSet {
+		s.readers.Go(func() { s.rediscover(inner) })
+	}
 	return s.deliver(inner, nc, each)
 }
 
@@ -99,7 +104,7 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 	if nc.IsClosed() {
 		return false, connectionLostError(nc)
 	}
-	for {
+	for !s.hasEnded() {
 		if len(s.received) == 0 {
 			if err := s.onIdle(); err != nil {
 				return true, err
@@ -117,6 +122,10 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 				return true, err
 			}
 		case r := <-s.received:
+			if r.isEnd {
+				delete(s.ends, r.Stream)
+				continue
+			}
 			wanted, err := s.take(ctx, r)
 			if err != nil {
 				return errors.Is(err, logstream.ErrMetadata) || errors.Is(err, ErrCursor), err
@@ -134,6 +143,7 @@ func (s *session) deliver(ctx context.Context, nc *nats.Conn, each func(Received
 			}
 		}
 	}
+	return true, nil
 }
 
 // take records that r was read, and reports whether it should be delivered.
@@ -237,6 +247,7 @@ func (s *session) read(ctx context.Context, sources ...source) error {
 		}
 		s.positions[one.stream] = at
 		r := newStreamReader(one, at)
+		r.until = s.ends[one.stream]
 		s.setReader(one.stream, r)
 		started = append(started, r)
 	}
@@ -249,6 +260,7 @@ func (s *session) read(ctx context.Context, sources ...source) error {
 func (s *session) readOne(ctx context.Context, r *streamReader) {
 	defer s.setReader(r.stream, nil)
 	cfg := readConfig(r.source, r.at, s.cfg.Filter)
+	cfg.Until = r.until
 	cfg.OnStart = func(behind geo.Offset) {
 		s.served.Store(true)
 		r.lastDelivered = 0
@@ -286,11 +298,14 @@ func (s *session) readOne(ctx context.Context, r *streamReader) {
 func (s *session) readerStopped(ctx context.Context, one source, err error) {
 	switch {
 	case ctx.Err() != nil:
+	case err == nil, errors.Is(err, errPastEnd):
+		s.reportEnd(ctx, one.stream)
 	case errors.Is(err, logstream.ErrGone):
 		s.cfg.Logger.Warn("log was deleted", "log", one.stream)
 		s.mu.Lock()
 		s.gone[one.stream] = true
 		s.mu.Unlock()
+		s.reportEnd(ctx, one.stream)
 	default:
 		select {
 		case s.failed <- err:
@@ -303,6 +318,9 @@ func (s *session) enqueue(ctx context.Context, from *streamReader, m logstream.M
 	r, err := receive(ctx, from.source, m, time.Now())
 	if err != nil {
 		return err
+	}
+	if s.cfg.To.precedes(&r) {
+		return errPastEnd
 	}
 	if r.Time.Before(from.at.since) {
 		return nil

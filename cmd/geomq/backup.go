@@ -232,7 +232,11 @@ If several regions share ADDRESS, run it for each of them with --region.` + addr
 			if named && region != "" {
 				return usagef("specify either BACKUP or --region")
 			}
-			from, index, err := openBackup(cmd.Context(), args[0], geo.Region(region), args[1:])
+			id := ""
+			if named {
+				id = args[1]
+			}
+			from, index, err := backup.Find(cmd.Context(), args[0], geo.Region(region), id)
 			if err != nil {
 				return err
 			}
@@ -273,23 +277,4 @@ func (a *app) noticeOtherRegions(ctx context.Context, from store.Store, chosen g
 	}
 	text := fmt.Sprintf("only %s was %s, but this address also has backups of %s: repeat the command for each, as with --region %s", chosen, done, joined(others), others[0])
 	a.notice("%s", term.Clean(text))
-}
-
-// openBackup opens the named backup, or the newest backup of region. An empty region matches any.
-func openBackup(ctx context.Context, address string, region geo.Region, name []string) (store.Store, *backup.Index, error) {
-	from, err := store.Open(ctx, address)
-	if err != nil {
-		return nil, nil, err
-	}
-	var index *backup.Index
-	if len(name) > 0 {
-		index, err = backup.Open(ctx, from, name[0])
-	} else {
-		index, err = backup.Newest(ctx, from, region)
-	}
-	if err != nil {
-		store.Discard(from)
-		return nil, nil, fmt.Errorf("%s: %w; see geomq backup ls", address, err)
-	}
-	return from, index, nil
 }

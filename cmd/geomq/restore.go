@@ -120,11 +120,7 @@ func (a *app) restore(ctx context.Context, f restoreFlags, args []string) error 
 	if f.region == "" && len(nodes) > 0 {
 		f.region = string(nodes[0].Region)
 	}
-	var name []string
-	if f.id != "" {
-		name = []string{f.id}
-	}
-	from, index, err := openBackup(ctx, args[0], geo.Region(f.region), name)
+	from, index, err := backup.Find(ctx, args[0], geo.Region(f.region), f.id)
 	if err != nil {
 		return err
 	}

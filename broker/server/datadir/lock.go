@@ -43,7 +43,7 @@ func Lock(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("lock the data directory: %w", err)
 	}
-	return lockOrClose(file, dir, lockTimeout)
+	return lockOrClose(file, dir, syscall.LOCK_EX, lockTimeout)
 }
 
 // Hold locks a data directory briefly, without writing or waiting. A process that starts meanwhile waits for it. The
@@ -53,15 +53,25 @@ func Hold(dir string) (io.Closer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return lockOrClose(file, dir, 0)
+	return lockOrClose(file, dir, syscall.LOCK_EX, 0)
+}
+
+// Share keeps brokers out of a data directory until the result is closed. It writes nothing, and admits other callers of Share.
+// It waits like Lock, and its errors are those of Hold.
+func Share(dir string) (io.Closer, error) {
+	file, err := os.Open(filepath.Join(dir, LockFile))
+	if err != nil {
+		return nil, err
+	}
+	return lockOrClose(file, dir, syscall.LOCK_SH, lockTimeout)
 }
 
 // lockOrClose locks an open file, and closes it on failure.
-func lockOrClose(file *os.File, dir string, timeout time.Duration) (io.Closer, error) {
+func lockOrClose(file *os.File, dir string, mode int, timeout time.Duration) (io.Closer, error) {
 	began := time.Now()
 	retryable := func(err error) bool { return errors.Is(err, syscall.EWOULDBLOCK) && time.Since(began) < timeout }
 	err := sys.Retry(context.Background(), sys.Backoff{Min: 50 * time.Millisecond}, retryable, func() error {
-		return syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
+		return syscall.Flock(int(file.Fd()), mode|syscall.LOCK_NB)
 	})
 	if errors.Is(err, syscall.EWOULDBLOCK) {
 		err = &DataInUseError{Folder: dir}

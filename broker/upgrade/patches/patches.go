@@ -11,13 +11,13 @@ package patches
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/url"
 	"slices"
 	"strconv"
@@ -46,47 +46,70 @@ type header struct {
 	Drop    []geo.Offset `json:"drop"`
 }
 
-// patch has the differences between a block and an intact copy of it.
-type patch struct {
-	block geo.Block
-	// entries replace the stored ones, and drop has the offsets that must have no entry.
-	entries []entry.Entry
-	drop    []geo.Offset
+// Patch has the differences between a block of a log and an intact copy of it.
+type Patch struct {
+	Log   geo.CommitLog
+	Block geo.Block
+	// Entries replace the stored ones, and Drop has the offsets that must have no entry. Both ascend.
+	Entries []entry.Entry
+	Drop    []geo.Offset
+	// Invalid is set if the patch cannot be decoded, and must not be applied.
+	Invalid error
 }
 
-// Apply corrects the logs of a store with the messages of Stream. It is idempotent. It reports and skips an invalid patch, whose
-// block then stays damaged until the node repairs it from another region.
-func Apply(ctx context.Context, store *logstore.Store, messages logstore.Messages, log *slog.Logger) error {
+// Read returns the patches in the messages of Stream, ordered by log and block.
+func Read(messages logstore.Messages) (all []Patch, _ error) {
 	records := map[string][]byte{}
 	for m, err := range messages {
 		if err != nil {
-			return err
+			return nil, err
 		}
-		if key, err := url.PathUnescape(strings.TrimPrefix(string(m.Subject), recordPrefix)); err == nil {
-			records[key] = bytes.Clone(m.Body)
-		}
+		records[keyOf(m)] = bytes.Clone(m.Body)
 	}
-	for _, key := range slices.Sorted(maps.Keys(records)) {
+	for key := range records {
 		name, number, _ := strings.Cut(key, "/")
 		block, notBlock := strconv.ParseUint(number, 10, 64)
 		id, notLog := geo.ParseCommitLog(name)
 		if notBlock != nil || notLog != nil {
 			continue
 		}
-		p := patch{block: geo.Block(block)}
-		if err := p.decode(records, key); err != nil {
-			log.Error("the earlier release's patch for a corrupt block is invalid, so the block remains to be repaired", "log", name, "block", block, "error", err)
+		p := Patch{Log: id, Block: geo.Block(block)}
+		p.Invalid = p.decode(records, key)
+		all = append(all, p)
+	}
+	slices.SortFunc(all, func(a, b Patch) int {
+		return cmp.Or(strings.Compare(a.Log.Stream(), b.Log.Stream()), cmp.Compare(a.Block, b.Block))
+	})
+	return all, nil
+}
+
+// keyOf returns the key of a record, or "" if that is invalid.
+func keyOf(m *entry.Entry) string {
+	key, _ := url.PathUnescape(strings.TrimPrefix(string(m.Subject), recordPrefix))
+	return key
+}
+
+// Apply corrects the logs of a store with the messages of Stream. It is idempotent. It reports and skips an invalid patch, whose
+// block then stays damaged until the node repairs it from another region.
+func Apply(ctx context.Context, store *logstore.Store, messages logstore.Messages, log *slog.Logger) error {
+	all, err := Read(messages)
+	if err != nil {
+		return err
+	}
+	for _, p := range all {
+		if p.Invalid != nil {
+			log.Error("the earlier release's patch for a corrupt block is invalid, so the block remains to be repaired", "log", p.Log.Stream(), "block", uint64(p.Block), "error", p.Invalid)
 			continue
 		}
-		if err := jsapi.IgnoreNoStream(store.Correct(ctx, id, p.entries, geo.RangesOf(p.drop))); err != nil {
-			return fmt.Errorf("apply the patch for block %d of %s: %w", block, name, err)
+		if err := jsapi.IgnoreNoStream(store.Correct(ctx, p.Log, p.Entries, geo.RangesOf(p.Drop))); err != nil {
+			return fmt.Errorf("apply the patch for block %d of %s: %w", p.Block, p.Log, err)
 		}
 	}
 	return nil
 }
 
 // decode reads the patch to which a key points.
-func (p *patch) decode(records map[string][]byte, key string) error {
+func (p *Patch) decode(records map[string][]byte, key string) error {
 	var ref struct {
 		ID    string `json:"id"`
 		Parts int    `json:"parts"`
@@ -100,16 +123,16 @@ func (p *patch) decode(records map[string][]byte, key string) error {
 		}
 	}
 	var offsets []geo.Offset
-	for i := range p.entries {
-		offsets = append(offsets, p.entries[i].Offset)
+	for i := range p.Entries {
+		offsets = append(offsets, p.Entries[i].Offset)
 	}
-	if !p.ascendInBlock(offsets) || !p.ascendInBlock(p.drop) {
+	if !p.ascendInBlock(offsets) || !p.ascendInBlock(p.Drop) {
 		return errors.New("its offsets are out of order, or outside the block")
 	}
 	return nil
 }
 
-func (p *patch) addPart(part []byte) error {
+func (p *Patch) addPart(part []byte) error {
 	text, rest, err := cutField(part)
 	if err != nil {
 		return err
@@ -118,10 +141,10 @@ func (p *patch) addPart(part []byte) error {
 	if err := json.Unmarshal(text, &h); err != nil {
 		return err
 	}
-	if h.Version != partVersion || h.Block != p.block {
+	if h.Version != partVersion || h.Block != p.Block {
 		return fmt.Errorf("it has version %d, and is for block %d", h.Version, h.Block)
 	}
-	p.drop = append(p.drop, h.Drop...)
+	p.Drop = append(p.Drop, h.Drop...)
 	for len(rest) > 0 {
 		if text, rest, err = cutField(rest); err != nil {
 			return err
@@ -133,23 +156,23 @@ func (p *patch) addPart(part []byte) error {
 	return nil
 }
 
-func (p *patch) addFrame(text []byte) error {
+func (p *Patch) addFrame(text []byte) error {
 	m, err := mirror.Decode(text)
 	if err != nil {
 		return err
 	}
 	frame, isFrame := m.(*mirror.Frame)
-	if !isFrame || frame.Raw > mirror.MaxRaw || len(p.entries)+int(frame.Count) > geo.BlockSize {
+	if !isFrame || frame.Raw > mirror.MaxRaw || len(p.Entries)+int(frame.Count) > geo.BlockSize {
 		return fmt.Errorf("it has an unexpected %s", m.Kind())
 	}
 	var unpacker mirror.Unpacker // it is not reused, because the entries alias its buffers
-	p.entries, err = unpacker.Unpack(p.entries, frame)
+	p.Entries, err = unpacker.Unpack(p.Entries, frame)
 	return err
 }
 
-func (p *patch) ascendInBlock(offsets []geo.Offset) bool {
+func (p *Patch) ascendInBlock(offsets []geo.Offset) bool {
 	for i, offset := range offsets {
-		if geo.BlockOf(offset) != p.block || (i > 0 && offset <= offsets[i-1]) {
+		if geo.BlockOf(offset) != p.Block || (i > 0 && offset <= offsets[i-1]) {
 			return false
 		}
 	}

@@ -8,12 +8,10 @@ import (
 	"slices"
 	"strings"
 
-	"geomq/broker/log/logstore"
 	"geomq/broker/log/snapshot"
 	"geomq/geo"
 	"geomq/geo/entry"
 	"geomq/geo/saved"
-	"geomq/internal/node/service/logs"
 	"geomq/internal/tool/backup/store"
 	"geomq/mirror"
 )
@@ -69,8 +67,7 @@ func checkPart(ctx context.Context, from store.Store, x, part *Index, onProgress
 func (c *checker) loadHoles(ctx context.Context) ([]Hole, error) {
 	err := c.loadDeletions(ctx)
 	if errors.Is(err, ErrDamaged) {
-		c.deletions = nil
-		return nil, c.reportDamage(ctx, c.find(saved.Journal, deletionsStream), err)
+		return nil, c.reportDamage(ctx, c.index.find(saved.Journal, DeletionsStream), err)
 	}
 	if err != nil {
 		return nil, err
@@ -130,13 +127,12 @@ func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(P
 }
 
 type checker struct {
-	from        store.Store
-	index       *Index
-	report      *Report
-	onProgress  func(Progress)
-	progress    Progress
-	deletions   *logs.DeletionJournal // nil if the backup's deletions are corrupt
-	provisional *logs.ProvisionalDeletions
+	from       store.Store
+	index      *Index
+	report     *Report
+	onProgress func(Progress)
+	progress   Progress
+	deletions  *Deletions // nil if the backup's deletions are corrupt
 }
 
 // markDamaged keeps later backups from reusing a segment.
@@ -175,7 +171,7 @@ func (c *checker) log(ctx context.Context, s *Stream) error {
 		return err
 	}
 	p := &sealVerifier{check: c, segments: s.Segments, reader: mirror.NewBlockReader(mirror.ProveConfig{
-		Log: id, At: c.index.Region.Region, Held: savedLog{c.deletions, c.provisional, id, form.Extent}, Gaps: form.Gaps,
+		Log: id, At: c.index.Region.Region, Held: savedLog{c.deletions, id, form.Extent}, Gaps: form.Gaps,
 	})}
 	if p.pending, err = c.seals(ctx, id, s.Range()); err != nil {
 		return err
@@ -241,18 +237,9 @@ func (v *sealVerifier) advance(ctx context.Context, next geo.Block) error {
 	return nil
 }
 
-// find returns the stream with the given role and name, or nil.
-func (c *checker) find(role saved.Role, name string) *Stream {
-	at := slices.IndexFunc(c.index.Streams, func(s Stream) bool { return s.Role == role && s.Name == name })
-	if at < 0 {
-		return nil
-	}
-	return &c.index.Streams[at]
-}
-
 // seals returns the seals of the blocks that lie entirely within r.
 func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (all []geo.Seal, err error) {
-	s := c.find(saved.Seals, snapshot.SealsOf(log))
+	s := c.index.find(saved.Seals, snapshot.SealsOf(log))
 	if s == nil {
 		return nil, nil
 	}
@@ -273,58 +260,26 @@ func (c *checker) seals(ctx context.Context, log geo.CommitLog, r geo.Range) (al
 }
 
 // loadDeletions reads the journal of intentional deletions.
-func (c *checker) loadDeletions(ctx context.Context) error {
-	records := journal{}
-	c.deletions = logs.NewDeletionJournal(records, false)
-	c.provisional = logs.NewProvisionalDeletions(c.deletions)
-	s := c.find(saved.Journal, deletionsStream)
-	if s == nil {
-		return nil
-	}
-	for m, err := range Messages(ctx, c.from, s) {
-		if err != nil {
-			return err
-		}
-		record, err := snapshot.Record(m)
-		if err != nil {
-			return fmt.Errorf("%w: %w", ErrDamaged, err)
-		}
-		record.Data = slices.Clone(record.Data)
-		record.Key = strings.Clone(record.Key)
-		records[record.Key] = record
-	}
-	return nil
+func (c *checker) loadDeletions(ctx context.Context) (err error) {
+	c.deletions, err = deletionsOf(ctx, c.from, c.index)
+	return err
 }
-
-const deletionsStream = "GEOMQ-DELETIONS"
-
-// journal is a read-only logs.DeletionStore.
-type journal map[string]logstore.Record
-
-func (j journal) RecordOf(_ context.Context, key string) (logstore.Record, bool, error) {
-	record, ok := j[key]
-	return record, ok, nil
-}
-
-func (journal) Put(context.Context, string, []byte) (uint64, error) { return 0, errors.ErrUnsupported }
-func (journal) DeleteAll(context.Context, []uint64) error           { return errors.ErrUnsupported }
 
 // savedLog presents a backed-up log to mirror.BlockReader.
 type savedLog struct {
-	deletions   *logs.DeletionJournal
-	provisional *logs.ProvisionalDeletions
-	log         geo.CommitLog
-	extent      geo.Extent
+	deletions *Deletions
+	log       geo.CommitLog
+	extent    geo.Extent
 }
 
 func (l savedLog) Extent(context.Context) (geo.Extent, error) { return l.extent, nil }
 
 func (l savedLog) Deletions(ctx context.Context, after uint64) ([]geo.Deletion, error) {
-	return l.deletions.After(ctx, l.log, after)
+	return l.deletions.numbered.After(ctx, l.log, after)
 }
 
 func (l savedLog) Provisional(ctx context.Context) ([]geo.Deletion, error) {
-	return l.provisional.All(ctx, l.log)
+	return l.deletions.provisional.All(ctx, l.log)
 }
 
 func (savedLog) Read(context.Context, geo.Offset) (mirror.Reader, error) {

@@ -39,11 +39,11 @@ func (c *checker) holes(ctx context.Context) (holes []Hole, err error) {
 		if err != nil {
 			return nil, err
 		}
-		deletions, err := c.provisional.WithNumbered(ctx, id)
+		deleted, err := c.deletions.Offsets(ctx, id)
 		if err != nil {
 			return nil, err
 		}
-		reasons := geo.Reasons{Epochs: form.Extent.Epochs, Deleted: geo.Deleted(deletions), Accepted: form.Gaps}
+		reasons := geo.Reasons{Epochs: form.Extent.Epochs, Deleted: deleted, Accepted: form.Gaps}
 		if offsets := geo.Classify(geo.Union(s.LostFront, s.Gaps), 1, reasons); len(offsets) > 0 {
 			holes = append(holes, Hole{id, offsets})
 		}

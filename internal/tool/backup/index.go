@@ -93,6 +93,15 @@ func (x *Index) Size() (size int64) {
 	return size
 }
 
+// find returns the stream with the given role and name, or nil.
+func (x *Index) find(role saved.Role, name string) *Stream {
+	at := slices.IndexFunc(x.Streams, func(s Stream) bool { return s.Role == role && s.Name == name })
+	if at < 0 {
+		return nil
+	}
+	return &x.Streams[at]
+}
+
 // newID returns a backup ID that sorts by time.
 func newID(now time.Time, region geo.Region) string {
 	nonce := make([]byte, 3)
@@ -185,6 +194,26 @@ func Newest(ctx context.Context, from store.Store, region geo.Region) (*Index, e
 		return nil, fmt.Errorf("%w of region %s at this address", ErrNone, region)
 	}
 	return nil, fmt.Errorf("%w at this address", ErrNone)
+}
+
+// Find opens the store at an address, and in it the backup with an ID. If id is empty, it opens the Newest of region. The caller
+// must discard the store.
+func Find(ctx context.Context, address string, region geo.Region, id string) (store.Store, *Index, error) {
+	from, err := store.Open(ctx, address)
+	if err != nil {
+		return nil, nil, err
+	}
+	var index *Index
+	if id != "" {
+		index, err = Open(ctx, from, id)
+	} else {
+		index, err = Newest(ctx, from, region)
+	}
+	if err != nil {
+		store.Discard(from)
+		return nil, nil, fmt.Errorf("%s: %w; see geomq backup ls", address, err)
+	}
+	return from, index, nil
 }
 
 // newestByID returns x, or opens the latest backup whose ID shows that it started after x.

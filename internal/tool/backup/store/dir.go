@@ -33,12 +33,10 @@ const abandonedAfter = 12 * time.Hour
 // many times in a row.
 const renameTimeout = 5 * time.Second
 
-func openDir(path string) dirStore {
-	removeAbandoned(path, func(name string) bool { return strings.HasPrefix(name, tempPrefix) })
-	return dirStore(path)
-}
+func isTemporary(name string) bool { return strings.HasPrefix(name, tempPrefix) }
 
-// removeAbandoned removes the temporary files of killed processes. Errors are ignored because the files are harmless.
+// removeAbandoned removes the temporary files of killed processes. Only a writer calls it, so that reading changes nothing.
+// Errors are ignored, because the next writer tries again.
 func removeAbandoned(dir string, is func(name string) bool) {
 	entries, _ := os.ReadDir(dir)
 	for _, entry := range entries {
@@ -55,6 +53,7 @@ func (s dirStore) Put(_ context.Context, name string, r io.Reader, _ int64) erro
 	if err := s.make(); err != nil {
 		return err
 	}
+	removeAbandoned(string(s), isTemporary)
 	root, err := os.OpenRoot(string(s))
 	if err != nil {
 		return err

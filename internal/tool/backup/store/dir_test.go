@@ -63,7 +63,17 @@ func TestAbandonedTempFilesAreRemoved(t *testing.T) {
 	if found := list(t, opened(t, path), ".new"); len(found) > 0 {
 		t.Errorf("%v is listed", found)
 	}
-	opened(t, filepath.Join(path, "b.tar"))
+	single := opened(t, filepath.Join(path, "b.tar"))
+	if left, _ := filepath.Glob(filepath.Join(path, "*")); len(left) != 4 {
+		t.Errorf("reading has left only %v", left)
+	}
+	put(t, single, "object", nil)
+	Discard(single)
+	dir := opened(t, path)
+	put(t, dir, "object", nil)
+	if err := dir.Delete(t.Context(), "object"); err != nil {
+		t.Fatal(err)
+	}
 	if left, _ := filepath.Glob(filepath.Join(path, "*")); len(left) != 2 || filepath.Base(left[0]) != ".new-BUSY" || filepath.Base(left[1]) != "c.tar" {
 		t.Errorf("left are %v", left)
 	}

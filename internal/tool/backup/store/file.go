@@ -44,9 +44,6 @@ type file struct {
 type part struct{ at, size int64 }
 
 func newFile(path string) *file {
-	removeAbandoned(filepath.Dir(path), func(name string) bool {
-		return strings.HasPrefix(name, filepath.Base(path)+".") && strings.HasSuffix(name, ".new")
-	})
 	return &file{path: path, index: map[string]part{}, missing: map[string]error{}}
 }
 
@@ -129,6 +126,7 @@ func (f *file) begin() (err error) {
 		return nil
 	}
 	dir, name := filepath.Split(f.path)
+	removeAbandoned(dir, func(other string) bool { return strings.HasPrefix(other, name+".") && strings.HasSuffix(other, ".new") })
 	f.tar, err = os.CreateTemp(dir, name+".*.new")
 	if errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("directory %s does not exist: mount its disk, or create it", filepath.Clean(dir))

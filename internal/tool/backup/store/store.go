@@ -37,7 +37,7 @@ type Object struct {
 // ErrArchived is returned by Get for an object in an archival storage class.
 var ErrArchived = errors.New("the object is in an archival storage class such as GLACIER: restore it in the bucket first (aws s3api restore-object), or make a new backup")
 
-// Open returns the store at an address: "/path/dir", "/path/file.tar" or "s3://bucket/prefix". Nothing is created
+// Open returns the store at an address: "/path/dir", "/path/file.tar" or "s3://bucket/prefix". Nothing is changed
 // before the first Put. An existing file is opened read-only, whatever its extension.
 func Open(ctx context.Context, address string) (Store, error) {
 	s, err := open(ctx, address)
@@ -72,7 +72,7 @@ func open(ctx context.Context, address string) (Store, error) {
 	case err != nil && hasCompressedExt(path):
 		return nil, errors.New("backups are already compressed: use a name that ends in .tar")
 	}
-	return openDir(path), nil
+	return dirStore(path), nil
 }
 
 // hasCompressedExt reports whether path names a compressed archive, which would otherwise become a directory.
