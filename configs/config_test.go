@@ -141,6 +141,7 @@ func TestAcceptedConfigurations(t *testing.T) {
 		"copies for other regions":     oneLog + "  copies: 5\n",
 		"certificates beyond loopback": good + "tls: {cert: c, key: k, ca: a}\nlisten: {nats: '10.0.0.5:4222'}\ngossip: {key: MDEyMzQ1Njc4OWFiY2RlZg==}\n",
 		"sync log of another region":   twoRegions + "logs: [{name: A, topics: [a], regions: [eu-west], mode: sync}]\n",
+		"double write":                 oneLog + "  mode: sync\n" + twoNodes,
 		"a master and a slave":         oneLog + "  mode: async\n" + twoNodes,
 		"override for the other node":  twoRegions + "broker: {nodes: [us-east-1, us-east-2], witness: eu-west-1}\nlink: {via: {us-east-2: 'h:1', eu-west-1: 'h:2'}}\n",
 		"async log of another region":  twoRegions + "logs: [{name: A, topics: [a], regions: [eu-west], mode: async}]\n",

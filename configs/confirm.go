@@ -2,6 +2,7 @@ package configs
 
 import (
 	"cmp"
+	"slices"
 	"time"
 )
 
@@ -29,6 +30,11 @@ type Confirm struct {
 
 // Enabled reports whether acknowledgements wait for other regions.
 func (c Confirm) Enabled() bool { return c.Regions > 0 }
+
+// DoubleWrites reports whether the master of this region acknowledges a log's messages only after its slave has stored them.
+func (c *Config) DoubleWrites(l *Log) bool {
+	return c.Broker.Elects() && l.Mode == ModeSync && slices.Contains(l.Regions, c.Region)
+}
 
 // Fallback is what a log does while too few regions confirm its messages.
 type Fallback string

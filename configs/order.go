@@ -17,8 +17,11 @@ func (c *Config) OrderLog(log *Log) Log {
 	parts := int64(len(log.Regions) * max(log.Queues, 1))
 	order.Retention.MaxEntries = scaledLimit(order.Retention.MaxEntries, parts)
 	order.Retention.MaxBytes = scaledLimit(order.Retention.MaxBytes, Bytes(parts))
-	if c.Broker.Clustered() {
+	switch {
+	case c.Broker.Clustered():
 		order.Mode = ModeSync // every broker's readers depend on it
+	case c.Broker.Elects():
+		order.Mode = ModeAsync // no producer waits for it
 	}
 	c.fillLog(&order)
 	return order

@@ -223,6 +223,8 @@ var refusals = []struct {
 	{"one queue for all masters", oneLog + "  mode: multi-master\nbroker: {brokers: 3, routes: ['h:1']}\n", "logs[0].mode", 6, "but it has one", true},
 	{"async without nodes", oneLog + "  mode: async\n", "logs[0].mode", 6, "async needs broker.nodes", true},
 	{"another mode with nodes", oneLog + "  mode: single\n" + twoNodes, "logs[0].mode", 6, "single cannot be combined with broker.nodes", true},
+	{"double write with two slaves", oneLog + "  mode: sync\nbroker: {nodes: [us-east-1, b, c]}\n", "logs[0].mode", 6, "needs a master and one slave", true},
+	{"double write without fsync", oneLog + "  mode: sync\n  flush: async\n" + twoNodes, "logs[0].mode", 6, "flush: async contradicts", true},
 	{"too many queues with nodes", oneLog + numbered("- {name: L%[1]d, topics: [l%[1]d.>], queues: 64}\n", 250) + twoNodes, "logs", 3, "16001 queues in total, the limit is 16000", true},
 	{"nodes without this one", good + "broker: {nodes: [a, b]}\n", "broker.nodes", 3, `does not include this node, "us-east-1"`, true},
 	{"one node of several", good + "broker: {nodes: [us-east-1]}\n", "broker.nodes", 3, "lists only one node", true},

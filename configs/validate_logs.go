@@ -88,13 +88,19 @@ func (c *Config) validateMode(ps *Problems, at string, l *Log) {
 		}
 	case ModeSync:
 		if c.Broker.Brokers == 1 && len(c.Broker.Nodes) == 0 && here {
-			ps.add(at, "sync needs a majority of %d brokers or more in the region, but broker.brokers is 1; use single, or add brokers", syncBrokers)
+			ps.add(at, "sync needs a majority of %d brokers or more in the region, but broker.brokers is 1; use single, add brokers, or name a master and a slave in broker.nodes", syncBrokers)
+		}
+		if c.DoubleWrites(l) && len(c.Broker.Nodes) > 2 {
+			ps.add(at, "sync needs a master and one slave, but broker.nodes lists %d nodes; use async, or make them a cluster with broker.brokers", len(c.Broker.Nodes))
+		}
+		if c.DoubleWrites(l) && l.Flush == FlushAsync {
+			ps.add(at, "sync stores each message on the disks of the master and the slave, which flush: async contradicts; remove that, or use mode async")
 		}
 	default:
 		checkEnum(ps, at, l.Mode, ModeSingle, ModeMultiMaster, ModeAsync, ModeSync)
 	}
-	if l.Mode != ModeAsync && len(c.Broker.Nodes) > 0 && here {
-		ps.add(at, "%s cannot be combined with broker.nodes, where one node is master of all the region's logs; use async", l.Mode)
+	if l.Mode != ModeAsync && l.Mode != ModeSync && c.Broker.Elects() && here {
+		ps.add(at, "%s cannot be combined with broker.nodes, where one node is master of all the region's logs; use sync or async", l.Mode)
 	}
 }
 

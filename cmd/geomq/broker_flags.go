@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/states"
 	"geomq/internal/admin/api"
@@ -172,10 +171,10 @@ func unreachableError(st *api.Status, region *api.Region) error {
 	return fmt.Errorf("%s %w%s; start its nodes, or pick another one with --region (%s)", region.Name, errRegionUnreachable, failover, strings.Join(others, ", "))
 }
 
-// masterOf returns the master of a region with mode async, or "" if there is no single known master.
+// masterOf returns the master of a region with a master and slaves, or "" if there is no single known master.
 func masterOf(st *api.Status, region geo.Region) string {
 	for _, l := range st.Logs {
-		if l.Region != region || l.Mode != string(configs.ModeAsync) {
+		if l.Region != region || l.Election == nil {
 			continue
 		}
 		for _, c := range l.Copies {

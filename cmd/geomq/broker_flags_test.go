@@ -14,12 +14,12 @@ func TestCommandsConnectToTheMaster(t *testing.T) {
 		Regions: []api.Region{{Name: "us-east", Nodes: []api.Node{
 			{Name: "us-east-1", NATS: "nats://a", Answering: true}, {Name: "us-east-2", NATS: "nats://b", Answering: true},
 		}}},
-		Logs: []api.Log{{Region: "us-east", Mode: "async", Copies: []api.Copy{{Node: "us-east-2", Master: true}, {Node: "us-east-1"}}}},
+		Logs: []api.Log{{Region: "us-east", Mode: "sync", Copies: []api.Copy{{Node: "us-east-2", Master: true}, {Node: "us-east-1"}}}},
 	}
-	for mode, want := range map[string]string{"async": "nats://b", "sync": "nats://a,nats://b"} {
-		st.Logs[0].Mode = mode
+	for want, election := range map[string]*api.Election{"nats://b": {Term: 1}, "nats://a,nats://b": nil} {
+		st.Logs[0].Election = election
 		if got, err := brokersOf(st, "us-east"); err != nil || got.url != want {
-			t.Errorf("%s: %q, %v, want %q", mode, got.url, err, want)
+			t.Errorf("election %v: %q, %v, want %q", election, got.url, err, want)
 		}
 	}
 }

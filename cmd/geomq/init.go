@@ -38,9 +38,9 @@ gossip key. init also prints the ports that firewalls must allow. Without
 --region it prompts for input if run in a terminal.
 
 The number of hosts in a region determines its fault tolerance. With one, its
-log is unavailable while the machine is down. Two form a master and a slave, and
-three or more form a cluster. A deployment of two regions needs a witness, a
-node at a third site that only votes.
+log is unavailable while the machine is down. Two form a master and a slave with
+synchronous double write, and three or more form a cluster. A deployment of two
+regions needs a witness, a node at a third site that only votes.
 
 A new deployment has a users file that lists you, the gateways, backup jobs,
 Prometheus and the RocketMQ access key. Other certificates of the CA are

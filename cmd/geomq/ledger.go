@@ -18,7 +18,7 @@ func newLedger(a *app) *cobra.Command {
 		Short: "List and republish orphaned messages",
 		Long: `ledger manages orphaned messages: messages that were acknowledged but are no
 longer in their log, such as a tail that an origin lost and a replica had. Each
-region keeps them in a ledger; with mode: async, each node has its own. They are
+region keeps them in a ledger; a master and its slave have one each. They are
 republished automatically, except those of buckets, of logs with hold_orphans,
 and those in doubt after a repair. geomq status fails until an operator
 republishes or discards these, and retention does not remove them.`,

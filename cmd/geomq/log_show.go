@@ -197,6 +197,8 @@ func logContents(s *detailView, st *api.Status, l *api.Log) {
 // copyText describes one broker's copy, using the JSON field names.
 func copyText(c *api.Copy) string {
 	switch {
+	case c.Master && c.Alone:
+		return c.Node + ", the master, which does not wait for its slave now"
 	case c.Master:
 		return c.Node + ", the master"
 	case c.Offline:

@@ -39,6 +39,9 @@ func severalBrokers(st *api.Status, l *api.Log) bool {
 
 func masterCell(l *api.Log) term.Cell {
 	for _, c := range l.Copies {
+		if c.Master && c.Alone {
+			return term.Cell{Text: c.Node + " (alone)", Style: term.Warn}
+		}
 		if c.Master {
 			return term.Text(c.Node)
 		}

@@ -14,8 +14,8 @@ func newPromote(a *app) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "promote REGION NODE",
 		Short: "Force a node to become its region's master without a quorum",
-		Long: `promote makes NODE the master of REGION (mode async) when too few voters are
-reachable for an election. List the unreachable voters in --without. If they
+		Long: `promote makes NODE the master of REGION, which elects one, when too few voters
+are reachable for that. List the unreachable voters in --without. If they
 could elect a master among themselves, verify that they are stopped and confirm
 that with --stopped. Messages that only they have go to their ledgers when they
 return.` + operationHelp,

@@ -39,6 +39,8 @@ const (
 	LogConfirmation Kind = "log.confirmation"
 	// LogAdmitted is an operator's permission for such a log to continue asynchronously.
 	LogAdmitted Kind = "log.admitted"
+	// DoubleWrite means that a master has begun to continue without its slave, or has returned to double write.
+	DoubleWrite Kind = "region.double_write"
 	// DelayedStalled: delayed messages are late or drops cannot be confirmed, or no longer.
 	DelayedStalled Kind = "later.stalled"
 
@@ -96,7 +98,7 @@ func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogConfirmation, LogAdmitted, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
 		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, FileRepaired, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
-		GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, ClientStreamsLost, BucketDefined, OperationRequested,
+		DoubleWrite, GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, ClientStreamsLost, BucketDefined, OperationRequested,
 	}
 }
 

@@ -37,11 +37,13 @@ type (
 	// Opening is executed by the elected candidate: it fetches the tail of each log in Plans from its Sources, and then
 	// reports Ready, or withdraws if it cannot. Nothing about the new epoch may be recorded before Extend. A claim on a
 	// target without logs takes effect at this point. Plans cover the logs in Config and those that masters have added.
-	// Note is the last note that may have been committed, or zero; Ready must repeat it in the new epoch.
+	// Note is the last note that may have been committed, or zero; Ready must repeat it in the new epoch. If Overridden is set,
+	// the candidate may have won without a majority, so it may have missed a later note.
 	Opening struct {
-		Term  Term
-		Plans []Plan
-		Note  Position
+		Term       Term
+		Plans      []Plan
+		Note       Position
+		Overridden bool
 	}
 	// Extend allows the master to serve until the given time on Step's clock. Positions are the
 	// tables that it may record and the offsets that it may use, which a majority has on disk. It must record missing

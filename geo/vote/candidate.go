@@ -282,7 +282,7 @@ func (m *Machine) plan(c Record) {
 		plans = append(plans, p.plan())
 	}
 	m.planned = true
-	m.do(Opening{Term: c.Term, Plans: plans, Note: m.known[NoteLog]})
+	m.do(Opening{Term: c.Term, Plans: plans, Note: m.known[NoteLog], Overridden: m.override != nil})
 }
 
 // logs returns the configured logs and those that masters have added. A log is never written before a majority knows of

@@ -162,7 +162,8 @@ func (n *Node) newMaster() (*master.Member, error) {
 	}
 	return master.New(master.Deps{
 		Shared: &n.shared, Workers: n.workers, Balancer: n.components.balancer, Files: n.settings,
-		ServeLinks: func(ctx context.Context) error { return n.responder.listener().Run(ctx) },
+		ServeLinks:  func(ctx context.Context) error { return n.responder.listener().Run(ctx) },
+		DoubleWrite: func(ctx context.Context) { n.components.confirmations.RunDoubleWrite(ctx, n.components.master) },
 	})
 }
 

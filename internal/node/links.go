@@ -49,7 +49,12 @@ func (f *linkFactory) newLink(log *logs.Log) *mirror.Link {
 // newSlaveLink creates the link over which a slave replicates one of its region's logs, from the master or else from
 // another region.
 func (f *linkFactory) newSlaveLink(log *logs.Log) *mirror.Link {
-	return f.master.Link(log, f.linkConfig(log.ID, []geo.Region{log.ID.Origin}))
+	cfg := f.linkConfig(log.ID, []geo.Region{log.ID.Origin})
+	if f.shared.Config.DoubleWrites(log.Current()) {
+		cfg.Flushed = f.shared.Configured.Flushes(log.ID)
+		cfg.Confirm = func() mirror.ConfirmRole { return mirror.ConfirmPromptly }
+	}
+	return f.master.Link(log, cfg)
 }
 
 // linkConfig returns the link settings that all of the node's links share.

@@ -82,7 +82,7 @@ func (s *statusExtension) findings() (all []api.Problem) {
 		all = append(all, api.Problem{Kind: api.ProblemConfiguration, Grave: true, Region: cfg.Region, Node: cfg.Node, Text: text})
 	}
 	tasks := status.TaskProblems(cfg.Region, cfg.Node, s.failures.Failures())
-	return slices.Concat(all, s.shared.Role.Copies(), s.components.groups.Problems(), s.components.losses.Problems(), tasks)
+	return slices.Concat(all, s.shared.Role.Copies(), s.components.confirmations.Problems(), s.components.groups.Problems(), s.components.losses.Problems(), tasks)
 }
 
 // explains reports whether the status already shows why a task cannot succeed.

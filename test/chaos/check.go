@@ -28,6 +28,8 @@ type CheckOptions struct {
 	ExactLedger bool
 	// Others are the histories of other logs, by stream. Their orphans may have been republished in this one.
 	Others map[string]*History
+	// Takeover is set to check I18, after a master with double write has been destroyed.
+	Takeover *Takeover
 }
 
 // LossSummary summarizes the fate of the acknowledged messages.
@@ -70,6 +72,9 @@ func (h *History) Evaluate(logCopies []LogCopy, opts CheckOptions) (LossSummary,
 		j.checkLedgers(anywhere)
 	}
 	j.countLosses(anywhere)
+	if opts.Takeover != nil {
+		j.checkTakeover(*opts.Takeover)
+	}
 	return j.account, j.broken.err()
 }
 

@@ -11,20 +11,21 @@ import (
 
 // allowLoss records for the checker that a node's disk has lost the writes after since. That excuses no lost message if the log has a quorum.
 func (l *faultLab) allowLoss(node string, since time.Time) {
-	if l.logOf(node).Mode != configs.ModeSync {
+	cfg := l.configOf(node)
+	if cfg.Logs[0].Mode != configs.ModeSync || cfg.Broker.Elects() { // a master may have been alone
 		l.load.RecordDiskLoss(l.regions.site(l.t, node).region, since)
 	}
 }
 
 // allowUnsyncedLoss is like allowLoss for a node that has lost power, which may lose writes only with flush: async.
 func (l *faultLab) allowUnsyncedLoss(node string, since time.Time) {
-	if l.logOf(node).Flush == configs.FlushAsync {
+	if l.configOf(node).Logs[0].Flush == configs.FlushAsync {
 		l.allowLoss(node, since)
 	}
 }
 
-func (l *faultLab) logOf(node string) configs.Log {
-	return must.Get(configs.Load(l.regions.site(l.t, node).config))(l.t).Logs[0]
+func (l *faultLab) configOf(node string) *configs.Config {
+	return must.Get(configs.Load(l.regions.site(l.t, node).config))(l.t)
 }
 
 // powerCut cuts the power of one node.

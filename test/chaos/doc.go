@@ -38,7 +38,8 @@
 //
 // The seed modulo 4 selects the topology of us-east: one broker (0), a cluster (1), a master and a slave (2), or three brokers
 // with one copy of each log, as in multi-master (3). Process and disk faults then target single brokers, and cuts spare gossip.
-// A cluster may lose no acknowledged message with a disk.
+// A cluster may lose no acknowledged message with a disk. The master and the slave use double write if the seed modulo 8 is 6. The
+// tests in double_write_slow_test.go destroy such a master, and check I18 (see Takeover).
 //
 //   - "kill -9 and restart" kills up to three processes at once, some again during startup.
 //   - "cuts" resets or black-holes up to two paths between regions, or makes them one-way or half-open.

@@ -29,7 +29,7 @@ import (
 // timerMonitor.
 const maxFailoverTime = 6 * time.Second
 
-// pair is a deployment of us-east with a master and a slave (mode async), and eu-west with one node that may be their
+// pair is a deployment of us-east with a master and a slave, and eu-west with one node that may be their
 // witness. Each node is a process.
 type pair struct {
 	t        testing.TB

@@ -33,8 +33,8 @@ type Options struct {
 	// Regions lists the region names. The default is us-east, eu-west and ap-south.
 	Regions []string
 	// Brokers is the number of brokers per region, 1 by default. Each broker is a process, which fault methods address
-	// by node name, such as us-east-2. Two brokers form a master and a slave (mode async), with a node of another region
-	// as witness.
+	// by node name, such as us-east-2. Two brokers form a master and a slave, with a node of another region
+	// as witness. Their logs have mode async, unless Configure sets sync.
 	Brokers map[string]int
 	// ProxyAll also gives the links into a multi-broker region a proxy. It leads to the region's master, or to the first
 	// broker of a cluster, which must therefore keep running.
@@ -184,7 +184,9 @@ func (o *Options) newSite(t testing.TB, c *configs.Config) *site {
 		c.Listen.Gateway, c.Gateway.Elsewhere = testkit.FreePort(t), false
 		c.Logs = slices.Clone(c.Logs)
 		for i := range c.Logs {
-			c.Logs[i].Mode = configs.ModeAsync
+			if l := &c.Logs[i]; l.Mode != configs.ModeSync || l.Flush == configs.FlushAsync {
+				l.Mode = configs.ModeAsync
+			}
 		}
 	}
 	if name == c.Node {

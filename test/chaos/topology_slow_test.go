@@ -17,6 +17,9 @@ var topologies = []topology{{1, configs.ModeSingle}, {3, configs.ModeSync}, {2, 
 // basicMixes returns the mixes on the topology that the seed selects. A mix that names its brokers keeps them.
 func basicMixes(seed uint64) []mix {
 	top := topologies[seed%uint64(len(topologies))]
+	if top.brokers == 2 && seed/uint64(len(topologies))%2 == 1 {
+		top.mode = configs.ModeSync
+	}
 	var all []mix
 	for _, m := range mixes {
 		if m.brokers == nil && top.brokers > 1 {

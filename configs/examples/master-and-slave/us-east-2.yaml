@@ -36,5 +36,6 @@ broker:
 logs:
   - name: ORDERS
     topics: [orders.>]
+    mode: sync   # acknowledge once the slave has the message on disk; async does not wait for it
     retention:
       max_age: 7d

@@ -64,6 +64,9 @@ const ProblemTask ProblemKind = "task"
 // ProblemLoss is a possible loss of acknowledged messages that no operator has accepted.
 const ProblemLoss ProblemKind = "loss"
 
+// ProblemAlone is a master with mode sync that acknowledges messages without its slave. It is critical after 30 s.
+const ProblemAlone ProblemKind = "alone"
+
 // ProblemSubjects is a bucket whose keys take much memory. It is never critical.
 const ProblemSubjects ProblemKind = "subjects"
 

@@ -12,6 +12,8 @@ type Copy struct {
 	Node string `json:"node"`
 	// Master reports whether the broker accepts the log's writes.
 	Master bool `json:"master"`
+	// Alone is set for a master with mode sync and one slave, while double write is not in force.
+	Alone bool `json:"alone,omitempty"`
 	// InSync reports whether the copy is caught up with the master, or was very recently.
 	InSync bool `json:"inSync"`
 	// OutOfSyncSeconds is how long a copy on a reachable broker of a cluster has not been in sync.
@@ -20,8 +22,8 @@ type Copy struct {
 	// master it is the last offset.
 	Diff           uint64     `json:"diff"`
 	SlaveAckOffset geo.Offset `json:"slaveAckOffset"`
-	// TransferredByteInSecond is a slave's recent replication rate. With mode async it is the compressed traffic of its
-	// link. With mode sync it is the stored size of the acknowledged entries.
+	// TransferredByteInSecond is a slave's recent replication rate. With an elected master it is the compressed traffic of its
+	// link. In a cluster it is the stored size of the acknowledged entries.
 	TransferredByteInSecond uint64 `json:"transferredByteInSecond"`
 	// Offline means that the master's broker cannot reach it.
 	Offline bool `json:"offline,omitempty"`
@@ -94,7 +96,7 @@ func (r RemoveBrokerRequest) Dry() bool { return r.DryRun }
 // In implements Operation.
 func (r RemoveBrokerRequest) In() (geo.Region, error) { return checkBroker(r.Region, r.Node) }
 
-// Election is the state of the master election in a region with mode async.
+// Election is the state of the master election in a region with a master and slaves.
 type Election struct {
 	// Term is the last term in which the node voted.
 	Term uint64 `json:"term"`

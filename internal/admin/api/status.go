@@ -229,8 +229,8 @@ type Log struct {
 	Replicas int `json:"replicas"`
 	// Copies lists the copies on the region's brokers, starting with the master's.
 	Copies []Copy `json:"copies,omitempty"`
-	// Term is the master's election term: the region's with mode async, and that of the log's shard with mode
-	// sync. It is 0 if there is no election.
+	// Term is the master's election term: the region's with a master and slaves, and that of the log's shard in a
+	// cluster. It is 0 if there is no election.
 	Term uint64 `json:"term,omitempty"`
 	// Election is nil if the region's nodes do not elect a master.
 	Election *Election `json:"election,omitempty"`

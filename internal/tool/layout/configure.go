@@ -53,6 +53,7 @@ func (p *Plan) configure(logs []configs.Log) {
 		if c.Role == configs.RoleRegion {
 			p.setTopology(n)
 			c.Logs = p.logs(c, logs)
+			enableDoubleWrite(c)
 		}
 	}
 	for _, n := range p.nodes { // all addresses are known now
@@ -144,6 +145,16 @@ func (p *Plan) setTopology(n *node) {
 	}
 }
 
+// enableDoubleWrite gives the logs of a master and a slave mode sync, unless they have a mode or do not wait for the disk. That is not
+// the default, because files without a mode have always meant async.
+func enableDoubleWrite(c *configs.Config) {
+	for i := range c.Logs {
+		if l := &c.Logs[i]; c.Broker.Elects() && l.Mode == "" && l.Flush != configs.FlushAsync {
+			l.Mode = configs.ModeSync
+		}
+	}
+}
+
 // witnessOf returns a node of another site to vote on a region's master, preferring a dedicated witness.
 func (p *Plan) witnessOf(region geo.Region) (name string) {
 	for _, n := range p.nodes {
@@ -224,6 +235,7 @@ func (p *Plan) comments(n *node) map[string]string {
 		comments["broker.no_advertise"] = "Clients must not learn the brokers' addresses, or they would bypass their gateways."
 	case c.Broker.Elects():
 		comments["broker"] = "Each node has its own broker. The master, preferably the first node, accepts writes, and the\nothers replicate them. The witness votes in master elections."
+		comments["logs[].mode"] = "With sync, the master acknowledges a message once the slave has it on disk. A log without\na mode has async, and does not wait for the slave."
 		comments["listen"] = "Clients connect to any node's gateway, which proxies them to the master."
 	}
 	return comments

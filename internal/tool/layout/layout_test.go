@@ -158,7 +158,7 @@ func TestSecondRunAddsNodes(t *testing.T) {
 	if fourth == nil || fourth.Broker.Brokers != 4 || len(fourth.Broker.Routes) != 3 || fourth.Logs[0].Mode != configs.ModeSync {
 		t.Fatalf("the fourth broker: %+v", fourth)
 	}
-	if tokyo == nil || !slices.Equal(tokyo.Regions, []geo.Region{"us-east", "eu-west", "tokyo"}) || tokyo.Logs[0].Mode != configs.ModeAsync || len(tokyo.Logs[0].Regions) != 3 {
+	if tokyo == nil || !slices.Equal(tokyo.Regions, []geo.Region{"us-east", "eu-west", "tokyo"}) || !tokyo.DoubleWrites(&tokyo.Logs[0]) || len(tokyo.Logs[0].Regions) != 3 {
 		t.Fatalf("the new region: %+v", tokyo)
 	}
 	if tokyo.Gossip.Key != nodes["us-east-1"].Gossip.Key || after["tokyo-1/ca.crt"] != before["us-east-1/ca.crt"] {

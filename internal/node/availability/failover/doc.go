@@ -36,7 +36,7 @@
 // A node reports one of these faults to the other regions, which package states evaluates.
 //
 //   - It knows no leader of the region's control log that reaches a majority.
-//   - With mode async, it does not hold the master's lease.
+//   - As a master or slave, it does not hold the master's lease.
 //   - It refuses producers because its storage is full.
 //   - A write has failed, and the restarted broker has not yet reopened the control log and run for 3 s.
 //   - Its disk is stalled; see package diskstall.

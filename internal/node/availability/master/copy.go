@@ -91,7 +91,7 @@ func (o *ownLogs) Settle(ctx context.Context, log *logs.Log) {
 	task := log.Task("record that its copy is complete")
 	var goal geo.Offset // the master's last offset when this copy began to follow it
 	for sys.Sleep(ctx, settleInterval) {
-		if l.settled() && l.DataDir.Marker.Unverified(l.ID.Stream()).IsZero() {
+		if l.verified() {
 			task.Report(ctx, nil)
 			goal = 0
 			continue
@@ -126,6 +126,11 @@ func (l *ownLog) settleIfComplete(ctx context.Context) error {
 func (l *ownLog) settled() bool {
 	safe, unclean := l.DataDir.Marker.TailSafe(l.ID.Stream())
 	return safe || checkpoint.CauseOf(unclean) == checkpoint.HandedOver
+}
+
+// verified is like settled, but also requires that the volume cannot have been reverted to a snapshot since.
+func (l *ownLog) verified() bool {
+	return l.settled() && l.DataDir.Marker.Unverified(l.ID.Stream()).IsZero()
 }
 
 // maxLag is the lag up to which a copy counts as up to date. Under load it always lags.

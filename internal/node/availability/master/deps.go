@@ -19,6 +19,9 @@ type Deps struct {
 	Readiness logs.Readiness
 	// ServeLinks serves the links of other regions, which connect to the master.
 	ServeLinks func(context.Context) error
+	// DoubleWrite decides when acknowledgements wait for the slave. It runs while this node holds the lease, and is the only
+	// caller of RecordAlone and RecordDoubleWrite.
+	DoubleWrite func(context.Context)
 }
 
 // Balancer reports whether another node of the region has disk space for producers.

@@ -1,4 +1,4 @@
-// Package master elects the node that writes a region's logs when each node has a standalone broker (mode async).
+// Package master elects the node that writes a region's logs when each node has a standalone broker (broker.nodes).
 //
 //	m, err := master.New(master.Deps{…})
 //	m.Open()            // once the node knows its logs
@@ -83,6 +83,16 @@
 //
 // Only the master confirms the messages of other regions. Before it stops, it names its successor, which confirms from
 // then on, so that the election causes no gap.
+//
+// # Double write
+//
+// With mode sync, the master's acknowledgements wait for its only slave (package confirmations). The voters' note says for which logs
+// that is in force, and names the slave's process. Each term begins with a note that does not, so a master is alone until it has
+// recorded otherwise. It stores such a note at a majority again before it stops waiting.
+//
+// A successor reads the votes of a majority, and so has the last note that took effect, or a later one. If that names its own process,
+// and its copy has not been damaged since, the copy has every acknowledged message. The log then opens without a report of a possible
+// loss, and without waiting for the regions that confirm it. A node that has restarted, or is promoted by an override, has no such proof.
 //
 // # Alternatives
 //

@@ -59,6 +59,7 @@ type Election struct {
 	expiry   *time.Timer  // fires when this party's lease ends
 
 	finalEnds []vote.Position // see AnnounceFinalEnds
+	standby   standby         // see Announce
 	successor vote.PeerID     // see NameSuccessor
 	namedAt   time.Time       // when the master last named this party as its successor, or zero
 }

@@ -37,6 +37,8 @@ type message struct {
 	FinalEnds []vote.Position `json:"final_ends,omitempty"`
 	// Successor is the node that a stopping master expects to take over.
 	Successor vote.PeerID `json:"successor,omitempty"`
+	// Standby is the party's state as a slave.
+	Standby standby `json:"standby,omitzero"`
 	// Transfer is nil only in messages of 0.5.0. If it has Large set, a snapshot replaces Records, FinalEnds and the
 	// positions of Ask.
 	Transfer *transferHeader `json:"transfer,omitempty"`
@@ -61,6 +63,7 @@ type peer struct {
 	blocked  bool          // it rejects producers
 	records  []vote.Record // its records during bootstrap; nil until it is first seen
 	problem  string
+	standby  standby
 
 	finalEnds map[string]vote.Position // the last that it has announced, by log
 
@@ -241,6 +244,7 @@ func (e *Election) receive(w message, records []vote.Record) {
 	p.lastSeen = time.Now()
 	p.problem = ""
 	p.blocked = w.Blocked
+	p.standby = w.Standby
 	if w.Serves == 0 && !p.serves.IsZero() { // it has resigned
 		p.serves = time.Time{}
 		e.changed.Notify()
@@ -320,6 +324,7 @@ func (e *Election) compose(to vote.PeerID) (w message, large *snapshot) {
 	if slices.Contains(e.cfg.Options.Holders, to) {
 		w.FinalEnds = e.finalEnds
 		w.Successor = e.successor
+		w.Standby = e.standby
 	}
 	p.ask, p.grant = nil, nil
 	select {

@@ -102,7 +102,7 @@ func slotsOf(cfg *configs.Config) int {
 			continue
 		}
 		logs += max(log.Queues, 1)
-		if log.Spread().Several() {
+		if log.Spread().Several() || cfg.DoubleWrites(&log) {
 			notes = 1
 		}
 	}
@@ -179,6 +179,7 @@ func (m *Member) Run(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
+			m.election.Announce(standby{}) // so that its master need not wait for a timeout
 			m.handOver(roles)
 			return
 		case a := <-m.actions:
@@ -187,6 +188,7 @@ func (m *Member) Run(ctx context.Context) {
 			m.maybeClaim()
 			m.raise()
 			m.applyNote()
+			m.announceStandby()
 		case now := <-seconds.C:
 			m.sampleThroughput(now)
 			m.yield(roles, now)

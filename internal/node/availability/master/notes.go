@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"geomq/broker/log/logstore"
@@ -20,22 +21,32 @@ import (
 
 // In a region with an elected master, the queue layouts of logs are stored in a note at the voters. A change takes
 // effect once a majority has it on disk, so the next master knows of it and completes it. No note is needed while all
-// logs have their original single queue.
+// logs have their original single queue. The note also has the record of double write.
 
 const decidePollInterval = 50 * time.Millisecond
 
 // notes manages the current term's note.
 type notes struct {
 	*shared
-	term *term // its lock guards applied and unconfigured
+	term *term // its lock guards applied, proposed and unconfigured
 	// proposing serialises proposals.
 	proposing sync.Mutex
 	applied   geo.Offset // number of the term's last applied note
+	proposed  geo.Offset // number of the term's last note that changes a layout
 	// unconfigured holds the decisions about logs that are not in this node's configuration.
 	unconfigured layouts
+	// recorded is the record of double write that a majority has stored in this term, or nil.
+	recorded atomic.Pointer[doubleWrite]
 }
 
-// layouts is the content of a note: the current generations of the region's logs.
+// noteItem is an element of a note, which is a JSON array. It has either a layout or the record of double write. A master of 0.5.0
+// takes the latter for the layout of an unknown log, and drops its content when it rewrites the note.
+type noteItem struct {
+	logs.Generation
+	DoubleWrite *doubleWrite `json:"double_write,omitempty"`
+}
+
+// layouts are the current generations of the region's logs.
 type layouts []logs.Generation
 
 // of returns the index of a log, or -1.
@@ -45,8 +56,11 @@ func (l layouts) of(log geo.LogName) int {
 
 // inherit applies the decisions of earlier masters before any log is opened. A log that the note omits uses its locally
 // known generation. If there is none, it has one queue if it has been written, and otherwise the configured layout.
-func (n *notes) inherit(note vote.Position) {
-	decided := n.read(note)
+// afterAlone reports that there is a note without double write.
+func (n *notes) inherit(opening vote.Opening) (afterAlone bool) {
+	note := opening.Note
+	decided, record := n.read(note)
+	n.recorded.Store(nil)
 	for _, log := range n.Configured.Own() {
 		g, known := n.Queues.Known(log.Name, n.Config.Region)
 		if at := decided.of(log.Name); at >= 0 {
@@ -62,12 +76,15 @@ func (n *notes) inherit(note vote.Position) {
 	n.term.mu.Lock()
 	defer n.term.mu.Unlock()
 	n.applied = 1
+	n.proposed = 0
+	n.term.inherited = inheritedRecord(record, opening, n.Boot)
 	n.unconfigured = slices.DeleteFunc(decided, func(g logs.Generation) bool {
 		return slices.ContainsFunc(n.Configured.Own(), func(l configs.Log) bool { return l.Name == g.Log })
 	})
 	if now := n.noted(); len(now) > 0 || note.Note != "" {
-		n.term.wanted[vote.NoteLog] = n.write(1, now)
+		n.term.wanted[vote.NoteLog] = n.write(1, now, nil)
 	}
+	return note.Note != "" && record == nil
 }
 
 // written reports whether earlier masters may have written to a queue.
@@ -89,19 +106,40 @@ func (n *notes) noted() layouts {
 }
 
 // write builds the term's note with that number. term.mu must be held.
-func (n *notes) write(number geo.Offset, all layouts) vote.Position {
-	text, _ := json.Marshal(all) // cannot fail
+func (n *notes) write(number geo.Offset, all layouts, record *doubleWrite) vote.Position {
+	var items []noteItem
+	for _, g := range all {
+		items = append(items, noteItem{Generation: g})
+	}
+	if record != nil {
+		items = append(items, noteItem{DoubleWrite: record})
+	}
+	text, _ := json.Marshal(items) // cannot fail
 	return vote.Position{Log: vote.NoteLog, Epochs: geo.Epochs{{Number: n.term.epoch, First: 1}}, Offset: number, Note: string(text)}
 }
 
-func (n *notes) read(note vote.Position) (all layouts) {
+func (n *notes) read(note vote.Position) (all layouts, record *doubleWrite) {
 	if note.Note == "" {
-		return nil
+		return nil, nil
 	}
-	if err := json.Unmarshal([]byte(note.Note), &all); err != nil {
+	var items []noteItem
+	if err := json.Unmarshal([]byte(note.Note), &items); err != nil {
 		n.Log.Error("could not decode the stored queue layouts", "text", note.Note, "error", err)
 	}
-	return all
+	for _, item := range items {
+		switch {
+		case item.DoubleWrite != nil:
+			record = item.DoubleWrite
+		case item.Log != "":
+			all = append(all, item.Generation)
+		}
+	}
+	return all, record
+}
+
+// fits reports whether the voters can store a note. legacy is the reason that Election.limit gives.
+func fits(note vote.Position, legacy string) bool {
+	return note.Fits() && (legacy == "" || vote.FitsLegacy([]vote.Position{note}))
 }
 
 // Decide blocks until the generation takes effect. If ctx is cancelled first, it may still take effect, even under the
@@ -147,22 +185,25 @@ func (n *notes) propose(g logs.Generation) error {
 	} else {
 		next = append(next, g)
 	}
-	note := n.write(max(last.Offset, n.applied)+1, next)
+	_, record := n.read(last)
+	note := n.write(max(last.Offset, n.applied)+1, next, record)
 	known, _ := n.Queues.Known(g.Log, region)
-	serves, pending := n.term.serves, last.Offset > n.applied || known.Number >= g.Number
+	serves, pending := n.term.serves, n.proposed > n.applied || known.Number >= g.Number
 	n.term.mu.Unlock()
-	fits := note.Fits() && (why == "" || vote.FitsLegacy([]vote.Position{note}))
 	switch {
 	case !serves:
 		return n.CheckLeader()
 	case pending:
 		return fmt.Errorf("%w: another change was decided, or is about to be", logstore.ErrKeyExists)
-	case more > room || !fits:
+	case more > room || !fits(note, why):
 		return fmt.Errorf("%w: the voters for the master of %s can track %d more queues and logs, but this needs %d: %s", api.ErrRefused, region, room, more, cmp.Or(why, "use fewer queues"))
 	}
 	if err := n.term.want(note); err != nil {
 		return fmt.Errorf("%w: the voters for the master of %s %w", api.ErrRefused, region, err)
 	}
+	n.term.mu.Lock()
+	defer n.term.mu.Unlock()
+	n.proposed = note.Offset
 	return nil
 }
 
@@ -171,14 +212,16 @@ func (n *notes) applyNote() {
 	n.term.mu.Lock()
 	note := n.term.granted[vote.NoteLog]
 	changed := n.term.serves && note.Offset > n.applied
+	proposed := n.proposed > n.applied
 	if changed {
 		n.applied = note.Offset
 	}
 	n.term.mu.Unlock()
-	if !changed {
+	if !changed || !proposed {
 		return
 	}
-	for _, g := range n.read(note) {
+	decided, _ := n.read(note)
+	for _, g := range decided {
 		if known, _ := n.Queues.Known(g.Log, n.Config.Region); known.Number < g.Number {
 			n.Queues.Adopt(g)
 		}
@@ -191,7 +234,7 @@ func (n *notes) supersedeNote() {
 	n.term.mu.Lock()
 	_, noted := n.term.wanted[vote.NoteLog]
 	alone := n.term.serves && !noted
-	note := n.write(1, nil)
+	note := n.write(1, nil, nil)
 	n.term.mu.Unlock()
 	if alone && n.election.Status().Noted {
 		_ = n.term.want(note) // repeated each second

@@ -116,18 +116,18 @@ func (m *Member) lead(ctx context.Context, a vote.Opening) {
 	for _, l := range m.all() {
 		l.rate = writeRate{}
 	}
-	m.inherit(a.Note)
-	m.begin(ctx, true)
+	afterAlone := m.inherit(a)
+	r := m.begin(ctx, true)
+	r.work.Go(func() { m.answer(r.ctx) })
+	r.work.Go(func() { m.runDoubleWrite(r.ctx, afterAlone) })
 }
 
-func (m *Member) begin(ctx context.Context, master bool) {
+func (m *Member) begin(ctx context.Context, master bool) *role {
 	m.Queues.ResetRoutes()
 	if err := m.withhold(master); err != nil {
 		m.Log.Error("clients may read at this slave what only the master should give out", "error", err)
 	}
-	if r := m.roles.begin(ctx, master); master {
-		r.work.Go(func() { m.answer(r.ctx) })
-	}
+	return m.roles.begin(ctx, master)
 }
 
 // answer starts serving the links of other regions.

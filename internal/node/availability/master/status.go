@@ -119,7 +119,9 @@ func (m *Member) Show(of *logs.Log, log *api.Log) {
 	if why := m.whyBlocked(l, master); why != "" && (log.State == api.LogOpen || log.State == api.LogFenced) {
 		log.State, log.Problem = api.LogWaiting, why
 	}
-	log.Copies = append([]api.Copy{l.copy(master, log.Last)}, m.offline()...)
+	own := l.copy(master, log.Last)
+	own.Alone = own.Master && m.Config.DoubleWrites(of.Current()) && !m.recorded.Load().covers(of.ID.Log)
+	log.Copies = append([]api.Copy{own}, m.offline()...)
 }
 
 // copy returns the status of this node's copy.

@@ -39,6 +39,7 @@ type term struct {
 	exhausted map[string]geo.Offset    // the offset for which a producer waits, by log
 	serves    bool                     // the election has reported a valid lease
 	changed   chan struct{}            // closed when granted or serves changes
+	inherited *doubleWrite             // the last master's record about this node, or nil
 }
 
 // begin starts a new term, which serves once its lease is granted.
@@ -158,6 +159,9 @@ func (t *term) fillFromPlan(f *checkpoint.Facts) {
 		f.Checkpoint = checkpoint.Bounds{Known: true, Ceiling: used - vote.MinMargin, Stale: stale}
 	}
 	complete := hasAllEntries(f, own, t.election.FinalEnds(f.Log.Stream()))
+	if followed && t.wasDoubled(f) {
+		complete = true
+	}
 	f.Checkpoint.Flushed = complete
 	if f.Fresh {
 		return

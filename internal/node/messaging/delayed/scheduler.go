@@ -39,10 +39,12 @@ type Queues interface {
 	Writable(geo.LogName) []*logs.Log
 }
 
-// Confirmations is the state of the logs with the option confirm.
+// Confirmations is the state of the logs whose acknowledgements wait for other regions or a slave.
 type Confirmations interface {
 	// Await blocks until an offset of a log may be reported as stored. It returns only the error of ctx.
 	Await(ctx context.Context, log geo.CommitLog, offset geo.Offset) error
+	// AwaitSlave is like Await, but waits only for a double write, and not for other regions.
+	AwaitSlave(ctx context.Context, log geo.CommitLog, offset geo.Offset) error
 }
 
 // DeadLetters stores transactional messages that their producers neither committed nor rolled back.

@@ -255,7 +255,7 @@ func (s *sender) mustRecord(ctx context.Context, r machine.Record) {
 		return
 	}
 	sys.Poll(ctx, retryDelay, func() bool {
-		_, err := s.write(context.WithoutCancel(ctx), r)
+		_, err := s.store(context.WithoutCancel(ctx), r)
 		if err != nil {
 			s.reportError(err)
 		}

@@ -82,3 +82,5 @@ func (f tailsFunc) TailOf(id geo.CommitLog) *checkpoint.Tail { return f(id) }
 type noConfirmations struct{}
 
 func (noConfirmations) Await(context.Context, geo.CommitLog, geo.Offset) error { return nil }
+
+func (noConfirmations) AwaitSlave(context.Context, geo.CommitLog, geo.Offset) error { return nil }

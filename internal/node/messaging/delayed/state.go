@@ -15,8 +15,20 @@ import (
 	"geomq/mirror"
 )
 
-// write appends a record to the region's log, and returns its offset.
+// write is like store, but also waits for a double write. A slave that takes over then reports no loss, so it must have every drop
+// and intent that has taken effect. If only that wait fails, the offset is valid.
 func (w *logWorker) write(ctx context.Context, r machine.Record) (geo.Offset, error) {
+	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	defer cancel()
+	offset, err := w.store(ctx, r)
+	if err != nil {
+		return 0, err
+	}
+	return offset, w.scheduler.Confirmations.AwaitSlave(ctx, w.ID, offset)
+}
+
+// store appends a record to the region's log, and returns its offset.
+func (w *logWorker) store(ctx context.Context, r machine.Record) (geo.Offset, error) {
 	js, err := jetstream.New(w.scheduler.Broker.Conn())
 	if err != nil {
 		return 0, err

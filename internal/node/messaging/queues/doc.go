@@ -29,7 +29,7 @@
 // Producers usually wait less than a second. If a broker fails meanwhile, they wait until its queues have a new leader.
 // With mode multi-master they wait for that broker, because no other knows where its queues end.
 //
-// With mode async the nodes share no journal, and the control log may lose its last records with a master. The layout
+// A master and its slaves share no journal, and the control log may lose its last records with a master. The layout
 // is therefore stored at the voters, since a journal on every node would require all nodes to be up. The voters store
 // at most vote.MaxLogs queues, including closed ones and the control log. If the master fails before it replies, the next master
 // may still apply the change.

@@ -1,5 +1,6 @@
 // Package confirmations implements the log option confirm: a producer receives its acknowledgement only after other
-// regions have stored the message. The log is stored and replicated like any other.
+// regions have stored the message. The log is stored and replicated like any other. The double write of a master and its
+// slave uses the same mechanism.
 //
 //	s := confirmations.New(shared)
 //	brokerConfig.Confirmer = s.Confirmer // the broker passes it every acknowledgement
@@ -7,6 +8,7 @@
 //	go s.Run(ctx, conn)                  // on every node
 //	go s.RunCatchUps(ctx, groups)        // likewise
 //	go s.Lead(ctx, log)                  // for each log, while this node writes it
+//	go s.RunDoubleWrite(ctx, election)   // while this node holds the master's lease
 //
 // A tracker is the state machine of one CommitLog. It holds the acknowledgements in their order of arrival, and releases
 // them as the replicas advance. Every broker of a cluster has one and receives the replicas' positions, because any of
@@ -77,6 +79,16 @@
 // A node whose log has too few links stays ready. Otherwise a partition between two regions would leave gateways and load
 // balancers without any backend. State reports the outage to package serving instead, and gateways move the log's
 // clients about six seconds after it has lost its links.
+//
+// # Double write
+//
+// With mode sync on a master and a slave, a CommitLog has a second tracker, whose only replica is the slave. An acknowledgement passes
+// through that one first. Its asynchronous operation is the period in which the master is alone, and applies to all logs at once.
+// The voters record that period, because the slave must learn of it although it could not read the master's control log. See
+// Service.RunDoubleWrite for the order of the steps, and package master for the record.
+//
+// Dead letters and republished messages arrive like those of a client. The records about delayed messages call AwaitSlave.
+// Deliveries to groups do not wait for the slave, and neither do the control log and the order logs.
 //
 // # Concurrency and failure
 //

@@ -42,6 +42,7 @@ func (s *Service) Lead(ctx context.Context, log *logs.Log) {
 		return
 	}
 	q := s.queueOf(log.ID)
+	q.slave.expectReplicas()
 	for wasDisabled := false; ctx.Err() == nil; {
 		reconfigured := log.Reconfigured()
 		if log.Current().Confirm.Enabled() {

@@ -16,11 +16,16 @@ import (
 	"geomq/internal/sys"
 )
 
-// queue drives the tracker of one CommitLog of this region. It implements publish.Confirmer.
+// queue drives a tracker of one CommitLog of this region. Each CommitLog has one for the other regions, and one for its slave.
 type queue struct {
-	id        geo.CommitLog
-	enabled   atomic.Bool
+	id      geo.CommitLog
+	enabled atomic.Bool
+
+	// These are set in the queue for the other regions.
+	slave     *queue
 	recovered sys.Signal // of the Service
+	// next is set in the queue for the slave, and receives the acknowledgements that it releases.
+	next *queue
 
 	// sending keeps released acknowledgements in order. Sending one may block, and the broker locks mu under
 	// its shard's Writer lock. So sending is locked before mu, and mu is not held while acknowledgements are sent.
@@ -36,11 +41,28 @@ type queue struct {
 	state *api.Confirmation
 }
 
+func newQueue(id geo.CommitLog, recovered sys.Signal) *queue {
+	q := &queue{id: id, recovered: recovered}
+	q.slave = &queue{id: id, next: q}
+	return q
+}
+
+// awaited names the replicas for which the queue waits.
+func (q *queue) awaited() string {
+	if q.next != nil {
+		return "its slave"
+	}
+	return "other regions"
+}
+
 // Enabled implements publish.Confirmer.
 func (q *queue) Enabled() bool { return q.enabled.Load() }
 
 // Refusal implements publish.Confirmer.
 func (q *queue) Refusal(messages int) []byte {
+	if !q.Enabled() {
+		return nil
+	}
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -50,13 +72,16 @@ func (q *queue) Refusal(messages int) []byte {
 	}
 	q.refused += uint64(messages)
 	if cause == overloaded {
-		return q.errorReply(429, jserr.TooManyRequests, "%s refuses this attempt, because %d messages are waiting for other regions: retry shortly", q.id, len(q.tracker.held))
+		return q.errorReply(429, jserr.TooManyRequests, "%s refuses this attempt, because %d messages are waiting for %s: retry shortly", q.id, len(q.tracker.held), q.awaited())
 	}
 	return q.errorReply(503, jserr.CannotConfirm, "%s refuses this attempt, because %s: publish in another region, or retry later", q.id, q.tracker.explain(cause, now))
 }
 
 // Hold implements publish.Confirmer.
 func (q *queue) Hold(ack publish.HeldAck) bool {
+	if !q.Enabled() {
+		return false
+	}
 	now := time.Now()
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -101,12 +126,14 @@ func (q *queue) update(change func(t *tracker, now time.Time)) {
 	q.mu.Unlock()
 
 	for _, ack := range released {
-		ack.Send()
+		if q.next == nil || !q.next.Hold(ack.HeldAck) {
+			ack.Send()
+		}
 	}
 	for _, ack := range expired {
 		ack.Replace(q.errorReply(504, jserr.Unconfirmed,
-			"the outcome is unknown: %s has stored the message at offset %d, but other regions have not confirmed it within %s; retry with the same Nats-Msg-Id",
-			q.id, ack.Offset, now.Sub(ack.at).Round(100*time.Millisecond)))
+			"the outcome is unknown: %s has stored the message at offset %d, but %s did not confirm it within %s; retry with the same Nats-Msg-Id",
+			q.id, ack.Offset, q.awaited(), now.Sub(ack.at).Round(100*time.Millisecond)))
 	}
 }
 
@@ -132,6 +159,15 @@ func (q *queue) mayAcknowledge(offset geo.Offset, recordedAsync bool) (ok bool, 
 		return true, nil
 	}
 	return false, q.nextChange()
+}
+
+// hasConfirmed reports whether the replicas have recently reported an offset.
+func (q *queue) hasConfirmed(offset geo.Offset) (has bool) {
+	q.inspect(func(t *tracker, now time.Time) {
+		confirmed, reported := t.confirmed(now)
+		has = reported && confirmed >= offset
+	})
+	return has
 }
 
 // nextChange returns a channel that is closed when the tracker has changed. mu must be held.
@@ -165,6 +201,13 @@ func (q *queue) expectReplicas() {
 		}
 		t.waitingSince = now
 	})
+}
+
+// flush blocks until no acknowledgement from before limit is held.
+func (q *queue) flush(limit time.Time) {
+	for q.holdsOlderThan(limit) {
+		time.Sleep(flushPollInterval)
+	}
 }
 
 func (q *queue) holdsOlderThan(limit time.Time) (holds bool) {

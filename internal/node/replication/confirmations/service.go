@@ -43,8 +43,12 @@ type Service struct {
 	recovered sys.Signal
 
 	// configuring serialises the changes of policies, so that an older one cannot overwrite a newer one. It is locked
-	// before mu.
+	// before mu, and guards the next two fields.
 	configuring sync.Mutex
+	doubled     map[geo.LogName]bool // the logs whose acknowledgements wait for the slave
+	alone       bool                 // they do not wait now
+
+	period atomic.Pointer[alonePeriod] // nil unless this node is master, and is alone
 
 	mu       sync.RWMutex // guards the fields below
 	queues   map[geo.CommitLog]*queue
@@ -55,7 +59,7 @@ type Service struct {
 // New returns a Service that is ready to hold acknowledgements.
 func New(shared *service.Shared) *Service {
 	return &Service{
-		Shared: shared, region: shared.Config.Region, recovered: sys.NewSignal(),
+		Shared: shared, region: shared.Config.Region, recovered: sys.NewSignal(), doubled: map[geo.LogName]bool{},
 		queues: map[geo.CommitLog]*queue{}, admitted: map[geo.LogName]time.Time{}, reported: map[geo.CommitLog]stateEvent{},
 	}
 }
@@ -66,7 +70,8 @@ func (s *Service) Confirmer(id geo.CommitLog) publish.Confirmer {
 	if !s.isConfirmable(id) {
 		return nil
 	}
-	return s.queueOf(id)
+	q := s.queueOf(id)
+	return stages{slave: q.slave, regions: q}
 }
 
 // isConfirmable reports whether producers publish messages to a CommitLog in this region.
@@ -84,7 +89,7 @@ func (s *Service) queueOf(id geo.CommitLog) *queue {
 	if q := s.find(id); q != nil {
 		return q
 	}
-	q := &queue{id: id, recovered: s.recovered}
+	q := newQueue(id, s.recovered)
 	s.configure(q)
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -132,6 +137,7 @@ func (s *Service) configure(q *queue) {
 		}
 		t.policy = next
 	})
+	s.configureSlave(q.slave, next.silence)
 }
 
 // sourceOf returns the name of the configured log that a log belongs to.
@@ -164,6 +170,9 @@ func (s *Service) Progress(p mirror.Progress) {
 		return
 	}
 	q := s.queueOf(p.Log)
+	if slices.Contains(s.Config.Broker.Nodes, string(p.Region)) {
+		q = q.slave
+	}
 	if !q.Enabled() {
 		return
 	}
@@ -250,6 +259,9 @@ func (s *Service) Await(ctx context.Context, id geo.CommitLog, offset geo.Offset
 	if !s.isConfirmable(id) {
 		return nil
 	}
+	if err := s.AwaitSlave(ctx, id, offset); err != nil {
+		return err
+	}
 	q := s.queueOf(id)
 	for {
 		event, _ := s.lastEvent(id)
@@ -270,9 +282,11 @@ func (s *Service) Await(ctx context.Context, id geo.CommitLog, offset geo.Offset
 func (s *Service) Flush() {
 	began := time.Now()
 	for _, q := range s.allQueues() {
-		for q.holdsOlderThan(began) {
-			time.Sleep(flushPollInterval)
-		}
+		q.slave.flush(began)
+	}
+	began = time.Now() // the slave has passed its acknowledgements on
+	for _, q := range s.allQueues() {
+		q.flush(began)
 	}
 }
 

@@ -2,7 +2,7 @@
 // of ORDERS is ORDERS-DLQ, with the topic dead-letters.ORDERS.>. As with any log, each region writes its own, and all
 // regions replicate it.
 //
-// Each node derives these logs from the definitions of groups, and they outlive their groups. With mode async, they
+// Each node derives these logs from the definitions of groups, and they outlive their groups. With a master and slaves, they
 // count against the region's limit of queues. A group that consumes dead letters cannot dead-letter them again.
 //
 // # Storing a dead letter
