@@ -54,6 +54,32 @@ func TestDeadLetters(t *testing.T) {
 	contains(t, runAgainst(t, d, "group", "dead-letters", "republish", "FLOODED", "--yes").err, "newest 1000", "Run this again")
 }
 
+func TestDeadLettersBySubject(t *testing.T) {
+	for verb, want := range map[string]api.Operation{
+		"retry":     api.RetryDeadRequest{Name: "BILLING", Region: "eu-west", Subject: "*.created.1"},
+		"republish": api.RepublishDeadRequest{Name: "BILLING", Region: "eu-west", Subject: "*.created.1"},
+		"drop":      api.DropDeadRequest{Name: "BILLING", Log: "ORDERS-DLQ@eu-west", Offset: 4},
+	} {
+		d := newDeployment(t, 5)
+		run := func(subject string) result {
+			return runAgainst(t, d, "group", "dead-letters", verb, "BILLING", "--subject", subject, "--yes")
+		}
+		contains(t, run("orders.paid.>").out, "no dead letters", "orders.paid.>")
+		for _, invalid := range []string{"", "orders..1", ">.created"} {
+			if r := run(invalid); r.code != exitUsage {
+				t.Errorf("%s --subject %q: exit code %d: %s", verb, invalid, r.code, r.err)
+			}
+		}
+		r := run("*.created.1")
+		if got := d.regions["eu-west"].changed(); len(got) != 1 || got[0] != want {
+			t.Errorf("%s has executed %+v, want %+v: %s", verb, got, want, r.err)
+		}
+	}
+	d := newDeployment(t, 5)
+	contains(t, runAgainst(t, d, "group", "dead-letters", "ls", "BILLING", "--subject", "orders.>").out, "ORDERS-DLQ@eu-west/4")
+	contains(t, runAgainst(t, d, "group", "dead-letters", "ls", "BILLING", "--subject", "bills.>").out, "no dead letters")
+}
+
 func TestGroupResetPositions(t *testing.T) {
 	for _, c := range []struct {
 		to   string

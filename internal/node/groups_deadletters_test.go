@@ -16,6 +16,7 @@ import (
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
 )
 
 // nextMessage waits for the next message of a group's consumer in us-east.
@@ -138,4 +139,32 @@ func TestDeadLetterLogFollowsReloadedRetention(t *testing.T) {
 		})
 	}, "us-east")
 	await(3*time.Hour, time.Minute)
+}
+
+func TestDeadLettersAreRetriedBySubject(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	must.NoError(t, w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once, MaxDeliver: 1}))
+	js := w.client("us-east")
+	for _, subject := range []string{"orders.paid.1", "orders.paid.2", "orders.sent.1"} {
+		must.Get(js.Publish(t.Context(), subject, []byte(subject)))(t)
+	}
+	w.rejectAll(js, "BILLING", 3)
+	w.awaitDeadLetters("BILLING", 3)
+
+	backend := w.nodes["us-east"].Backend()
+	wantOutcome(t, 1)(backend.RetryDead(t.Context(), api.RetryDeadRequest{Name: "BILLING", Region: "us-east", Subject: "orders.*.2"}, ignoreSteps))
+	if retried := w.nextMessage(js, "ORDERS-DLQ@us-east", "BILLING"); string(retried.Data()) != "orders.paid.2" {
+		t.Errorf("%s was retried", retried.Data())
+	}
+	wantOutcome(t, 1)(backend.RepublishDead(t.Context(), api.RepublishDeadRequest{Name: "BILLING", Region: "us-east", Subject: "*.sent.>"}, ignoreSteps))
+	for region, n := range w.nodes {
+		testkit.Await(t, startTimeout, func(ctx context.Context) error {
+			open, err := n.Backend().DeadLetters(ctx, "BILLING", 10)
+			if len(open) != 1 || open[0].Subject != "orders.paid.1" {
+				return fmt.Errorf("%s has the dead letters %+v (%v)", region, open, err)
+			}
+			return nil
+		})
+	}
 }

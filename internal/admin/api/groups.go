@@ -139,7 +139,26 @@ type DeadLetter struct {
 type RepublishDeadRequest struct {
 	Name   string     `json:"name"`
 	Region geo.Region `json:"region"`
-	DryRun bool       `json:"dry_run,omitempty"`
+	// Subject selects the letters by their original subjects. If it is empty, all are selected.
+	Subject LetterFilter `json:"subject,omitempty"`
+	DryRun  bool         `json:"dry_run,omitempty"`
+}
+
+// LetterFilter is a subject filter with NATS wildcards. The empty filter matches every dead letter.
+type LetterFilter string
+
+// Matches reports whether the original subject of a dead letter passes the filter.
+func (f LetterFilter) Matches(l DeadLetter) bool { return f == "" || geo.Topic(f).Matches(l.Subject) }
+
+// Check returns an ErrBadRequest unless the filter is valid.
+func (f LetterFilter) Check() error {
+	if f == "" {
+		return nil
+	}
+	if _, err := geo.ParseTopic("any." + string(f)); err != nil { // unlike a topic, it may begin with a wildcard
+		return fmt.Errorf("%w: %q is not a subject filter, such as orders.*.42 or orders.>", ErrBadRequest, f)
+	}
+	return nil
 }
 
 // Verb implements Operation.
@@ -150,7 +169,7 @@ func (r RepublishDeadRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
 func (r RepublishDeadRequest) In() (geo.Region, error) {
-	return r.Region, cmp.Or(badGroup(group.CheckName(r.Name)), checkRegion(r.Region))
+	return r.Region, cmp.Or(badGroup(group.CheckName(r.Name)), checkRegion(r.Region), r.Subject.Check())
 }
 
 // Verb implements Operation.

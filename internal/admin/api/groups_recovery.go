@@ -29,7 +29,9 @@ func (r AcceptGroupLossRequest) In() (geo.Region, error) {
 type RetryDeadRequest struct {
 	Name   string     `json:"name"`
 	Region geo.Region `json:"region"`
-	DryRun bool       `json:"dry_run,omitempty"`
+	// Subject is as in RepublishDeadRequest.
+	Subject LetterFilter `json:"subject,omitempty"`
+	DryRun  bool         `json:"dry_run,omitempty"`
 }
 
 // Verb implements Operation.

@@ -168,7 +168,7 @@ func (o Operations) RetryDead(ctx context.Context, op api.RetryDeadRequest, repo
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	n, err := deadletters.Retry(ctx, o.Dead, lifecycle.NewSteps(report, op.DryRun), g)
+	n, err := deadletters.Retry(ctx, o.Dead, lifecycle.NewSteps(report, op.DryRun), g, op.Subject)
 	verb := "are"
 	if op.DryRun {
 		verb = "would be"

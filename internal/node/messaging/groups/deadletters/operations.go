@@ -109,7 +109,7 @@ func read(ctx context.Context, held logs.Stored, r geo.Range, name string) (foun
 // groups that will receive them.
 func (st *Store) Republish(ctx context.Context, op api.RepublishDeadRequest, groups []*group.Definition, report api.Report) (api.Outcome, error) {
 	n, err := st.resendAll(ctx, lifecycle.NewSteps(report, op.DryRun), op.Name, resender{
-		step: "republish the dead letters in %s", reason: "republished",
+		step: "republish the dead letters in %s", reason: "republished", filter: op.Subject,
 		plan: func(_ *logs.Log, letters []api.DeadLetter) (string, error) {
 			return receivers(op.Name, letters, groups), nil
 		},
@@ -133,6 +133,7 @@ func (st *Store) Republish(ctx context.Context, op api.RepublishDeadRequest, gro
 type resender struct {
 	step   string // the step's name, with %s for the log
 	reason string // recorded with the deletion of the letters
+	filter api.LetterFilter
 	plan   func(*logs.Log, []api.DeadLetter) (note string, err error)
 	send   func(context.Context, *logs.Log, api.DeadLetter) error
 }
@@ -159,6 +160,7 @@ func (st *Store) resend(ctx context.Context, s lifecycle.Steps, log *logs.Log, n
 		return 0, err
 	}
 	letters, err := read(ctx, held, extent.Range(), name)
+	letters = slices.DeleteFunc(letters, func(l api.DeadLetter) bool { return !r.filter.Matches(l) })
 	if err != nil || len(letters) == 0 {
 		return 0, err
 	}

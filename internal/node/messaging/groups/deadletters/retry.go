@@ -33,11 +33,11 @@ func (l *Logs) Retries(dead *configs.Log, g *group.Definition) *group.Definition
 	return g.Retry(source, cfg.Region)
 }
 
-// Retry queues this region's dead letters of g for g alone, and deletes them. After a crash in
+// Retry queues this region's matching dead letters of g for g alone, and deletes them. After a crash in
 // between they are still listed, and a second call within the dedupe window queues no duplicates.
-func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition) (uint64, error) {
+func Retry(ctx context.Context, k *Store, s lifecycle.Steps, g *group.Definition, filter api.LetterFilter) (uint64, error) {
 	return k.resendAll(ctx, s, g.Name, resender{
-		step: "retry the dead letters in %s", reason: "retried",
+		step: "retry the dead letters in %s", reason: "retried", filter: filter,
 		plan: func(log *logs.Log, _ []api.DeadLetter) (string, error) {
 			if k.Logs.Retries(&log.Config, g) == nil {
 				return "", fmt.Errorf("%w: group %s has no consumer for retries on %s; use geomq group dead-letters republish", api.ErrRefused, g.Name, log.ID)
