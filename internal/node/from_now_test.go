@@ -170,3 +170,59 @@ func TestNowIsTheMomentOfTheRequest(t *testing.T) {
 	behindPause.expect(t, "us-east 4", "us-east 5", "us-east 6", "us-east 7", "tokyo 3")
 	whileDown.expect(t, "us-east 6", "us-east 7", "tokyo 3")
 }
+
+// A client recreates an ordered consumer that has received nothing under the next name, and with the deliver policy "new" again.
+func TestIdleOrderedConsumerKeepsItsStartAtAnotherNode(t *testing.T) {
+	// Each topology returns the node at which the consumer starts, and the one to which it moves after that has stopped.
+	topologies := map[string]func(*testing.T) (w *deployment, from, to geo.Region){
+		"other region": func(t *testing.T) (*deployment, geo.Region, geo.Region) {
+			return newDeployment(t, nil, "eu-west", "us-east"), "us-east", "eu-west"
+		},
+		"slave": func(t *testing.T) (*deployment, geo.Region, geo.Region) {
+			w := newPairDeployment(t)
+			master, slave := w.master()
+			return w, master, slave
+		},
+	}
+	for name, deploy := range topologies {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, from, to := deploy(t)
+			publish := func(at geo.Region, body string) {
+				js := w.client(at)
+				testkit.Await(t, startTimeout, func(ctx context.Context) error {
+					_, err := js.Publish(ctx, "orders.1", []byte(body), jetstream.WithMsgID(body))
+					return err
+				})
+			}
+			create := func(at geo.Region, serial int) (c jetstream.Consumer) {
+				js := w.client(at)
+				cfg := jetstream.ConsumerConfig{
+					Name: fmt.Sprintf("%s_%d", strings.Repeat("a", 22), serial), DeliverPolicy: jetstream.DeliverNewPolicy,
+					AckPolicy: jetstream.AckNonePolicy, InactiveThreshold: startTimeout, FilterSubject: "orders.1",
+				}
+				testkit.Await(t, startTimeout, func(ctx context.Context) (err error) {
+					c, err = js.CreateConsumer(ctx, "ORDERS", cfg)
+					return err
+				})
+				return c
+			}
+			publish(from, "before")
+			create(from, 1)
+			// The bookmark is sent at once, so it does not take longer than the replication of a later message and the shutdown.
+			must.Get(w.client(from).Publish(t.Context(), "orders.unwatched", nil))(t)
+			w.holds(to, "ORDERS@us-east", 2)
+			if name == "slave" {
+				w.failOverTo(to, from)
+			} else {
+				w.stop(from)
+			}
+			publish(to, "between")
+			moved := create(to, 2)
+			publish(to, "after")
+			if first := must.Get(moved.Next())(t); string(first.Data()) != "between" {
+				t.Errorf("the first message is %q", first.Data())
+			}
+		})
+	}
+}

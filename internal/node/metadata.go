@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"slices"
 
+	"geomq/broker/consume/virtual"
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
@@ -57,6 +58,7 @@ func newMetadata(shared *service.Shared, membership *failover.Registry, orders *
 		},
 	}
 	m.positions.Logs = m.logs.Logs
+	m.positions.AddBookmarks = func(all []virtual.Bookmark) { shared.Broker.Virtual().AddBookmarks(all) }
 	m.formerOrigins = &logadmin.FormerOrigins{Region: shared.Config.Region, Configured: m.logs}
 	return m
 }

@@ -133,9 +133,9 @@
 // renewal. The other brokers of a cluster could not read a file. With the control log, any reader could cause flushed
 // and replicated writes.
 //
-// A bookmark survives a restart, and a move to another broker of the cluster. An ordered consumer loses its start if it
-// moves to another region or master, if its broker fails within a second of the start, or if it uses the older API of
-// nats.go. It may then receive older messages that had not been replicated at its start.
+// A bookmark survives a restart, and a move to another broker of the cluster. The other regions and slaves receive it only
+// while a consumer with the policy "new" has delivered nothing, because a sequence then takes its place. A consumer that
+// resumes at a sequence without its start may receive older messages that had not been replicated at that start.
 //
 // A start time also applies to messages that are replicated late. If an origin could not be asked for its end, its
 // first message can take 2 s longer.

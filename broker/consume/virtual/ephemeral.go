@@ -32,6 +32,8 @@ type ephemerals struct {
 	sessions *sessionTable
 
 	families families
+	received receivedBookmarks
+	started  sys.Notifier // of a consumer whose bookmark other nodes need
 }
 
 // ephemeral describes an ephemeral consumer. Its configuration does not change after creation.
@@ -108,6 +110,9 @@ func (s *ephemerals) inheritedStart(ctx context.Context, parts []geo.CommitLog, 
 	case previous != nil:
 		return previous.start
 	}
+	if received := s.received.startOf(e.cursor.family); received != nil {
+		return received
+	}
 	return s.loadBookmark(ctx, parts[0], e.cursor)
 }
 
@@ -174,6 +179,9 @@ func (s *ephemerals) openEphemeral(
 	}
 	if e.cursor != nil {
 		s.families.add(e.cursor)
+	}
+	if e.startsNow() {
+		s.started.Notify()
 	}
 	one.addSources(sources)
 	return one, nil

@@ -17,6 +17,7 @@ import (
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/peers"
+	"geomq/internal/sys"
 	"geomq/mirror"
 )
 
@@ -89,6 +90,7 @@ func (c *Coordinator) Run(ctx context.Context) {
 	var following sync.WaitGroup
 	defer following.Wait()
 	following.Go(func() { c.followTopics(ctx) })
+	following.Go(func() { sys.Supervise(ctx, c.sync.targets, c.sync.sendBookmarks) })
 	c.sync.run(ctx)
 }
 

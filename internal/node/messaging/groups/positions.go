@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"geomq/broker/consume/virtual"
 	"geomq/configs"
 	"geomq/dedupe"
 	"geomq/geo"
@@ -73,6 +74,8 @@ type versionedShare struct {
 type Positions struct {
 	// Logs returns the configured logs. It may be nil, and must be set before the first definition is stored.
 	Logs func() []configs.Log
+	// AddBookmarks receives the bookmarks in other nodes' updates. It must be set before one of them is handled.
+	AddBookmarks func([]virtual.Bookmark)
 
 	self  geo.Region
 	saved savedFiles

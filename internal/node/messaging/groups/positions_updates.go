@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"slices"
 
+	"geomq/broker/consume/virtual"
 	"geomq/geo"
 )
 
@@ -25,6 +26,8 @@ type Update struct {
 	Lacks []Tally `json:"lacks,omitempty"`
 	// Acks are for a part that is assigned to the recipient.
 	Acks *ForwardedAcks `json:"acks,omitempty"`
+	// Bookmarks are those of the sending node's ordered consumers.
+	Bookmarks []virtual.Bookmark `json:"bookmarks,omitempty"`
 	// Carries is always set. Without it, a node of 0.5.0 passes on neither pending messages nor acknowledgements.
 	Carries bool `json:"carries,omitempty"`
 }
@@ -176,6 +179,9 @@ func (pos *Positions) Request(after *PositionKey) []byte {
 // Handle applies an update and returns the reply. Invalid updates are ignored.
 func (pos *Positions) Handle(update []byte) (answer []byte) {
 	n, err := pos.Apply(update)
+	if err == nil && len(n.Bookmarks) > 0 {
+		pos.AddBookmarks(n.Bookmarks)
+	}
 	if err != nil || !n.Want {
 		return encode(Update{From: pos.self})
 	}
