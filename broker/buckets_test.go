@@ -416,3 +416,42 @@ func TestBucketMirrorMayDropSupersededRevisions(t *testing.T) {
 		}
 	}
 }
+
+// The mirrors of 0.5.0 received a replica's headers in the escaped form.
+func TestBucketMirrorThatIgnoredAPurgeIsRebuilt(t *testing.T) {
+	t.Parallel()
+	b, _ := openHomeBucket(t)
+	kv := keyValue(t, b)
+	must.Get(kv.PutString(deadline(t), "customer", "secret"))(t)
+	must.NoError(t, kv.Purge(deadline(t), "customer"))
+	awaitHistory(t, kv, "customer", 2)
+
+	mirror := must.Get(b.api.LocalStore("KV_conf"))(t)
+	purge := entry.Entry{Offset: 2, Subject: []byte("$KV.conf.customer"), Header: []byte("NATS/1.0\r\nKV-Operation: PURGE\r\nNats-Rollup: sub\r\n\r\n")}
+	_, escaped, _ := purge.Stored(nil)
+	must.NoError(t, mirror.Truncate(0))
+	must.NoError(t, mirror.StoreRawMsg("$KV.conf.customer", nil, []byte("secret"), 1, 1, 0, false))
+	must.NoError(t, mirror.StoreRawMsg("$KV.conf.customer", escaped, nil, 2, 2, 0, false))
+	cfg := b.cfg
+	b.Close()
+	b = openBroker(t, cfg)
+	must.NoError(t, b.Buckets().Compact(deadline(t), "conf"))
+	await(t, func() bool { return b.Buckets().Damage("conf") != nil })
+	if damage := b.Buckets().Damage("conf"); !strings.Contains(damage.Error(), "purge at revision 2") {
+		t.Errorf("the mirror %v", damage)
+	}
+}
+
+// nats.go ends a running watcher unless the refusal has this code.
+func TestWatcherAheadOfItsRegionTriesAgain(t *testing.T) {
+	t.Parallel()
+	b, _ := openHomeBucket(t)
+	kv := keyValue(t, b)
+	must.Get(kv.Put(deadline(t), "a", nil))(t)
+	_, err := kv.WatchAll(deadline(t), jetstream.ResumeFromRevision(3))
+	if refusal, ok := errors.AsType[*nats.APIError](err); !ok || refusal.ErrorCode != nats.JSErrCodeJetStreamNotAvailable {
+		t.Errorf("a watcher that resumes after revision 2 of 1: %v", err)
+	}
+	must.Get(kv.Put(deadline(t), "a", nil))(t)
+	must.Get(kv.WatchAll(deadline(t), jetstream.ResumeFromRevision(3)))(t)
+}

@@ -73,7 +73,7 @@ func (h *featureHistory) checkBucket(found violations) {
 	for _, w := range b.writes {
 		byValue[w.value], byKey[w.key] = w, append(byKey[w.key], w)
 	}
-	observed := b.checkObservations(byValue, found)
+	observed, rewrites := b.checkObservations(byValue, resets, found)
 	// mayVanish reports whether the write of a value overlaps a reset.
 	mayVanish := func(value string) bool {
 		w := byValue[value]
@@ -86,6 +86,9 @@ func (h *featureHistory) checkBucket(found violations) {
 	regions := slices.Sorted(maps.Keys(b.final))
 	for _, key := range slices.Sorted(maps.Keys(byKey)) {
 		history := registerHistory(byKey[key], observed, resets, b.recreations)
+		for _, r := range rewrites[key] {
+			history = append(history, porcupine.Operation{Input: registerOp{kind: puts, revision: r.revision}, Return: r.at.UnixNano()})
+		}
 		var last bucketRead
 		for i, region := range regions {
 			if i == 0 {
@@ -109,8 +112,19 @@ func overlapsAny(intervals []interval, from, to time.Time) bool {
 	return slices.ContainsFunc(intervals, func(i interval) bool { return i.overlaps(from, to) })
 }
 
-// checkObservations compares every observation with the write of its value, and returns the first one of each value.
-func (b *bucketLog) checkObservations(writes map[string]*bucketWrite, found violations) map[string]bucketRead {
+// mayBeRewrite reports whether geomq may have written r itself, to notify watchers that a key has reverted. That needs a write to
+// the key which a reset may have lost. r is then a deletion, or an earlier value with a new revision.
+func (b *bucketLog) mayBeRewrite(r bucketRead, firstRevision uint64, resets []interval) bool {
+	isLost := func(w *bucketWrite) bool {
+		isBetween := w.outcome != wasDone || (firstRevision < w.revision && w.revision < r.revision)
+		return w.key == r.key && w.value != r.value && isBetween && w.start.Before(r.at) && overlapsAny(resets, w.start, w.end)
+	}
+	return (r.value == "" || 0 < firstRevision && firstRevision < r.revision) && slices.ContainsFunc(b.writes, isLost)
+}
+
+// checkObservations compares every observation with the write of its value. It returns the first one of each value, and by key the
+// first one of each revision that geomq has written itself.
+func (b *bucketLog) checkObservations(writes map[string]*bucketWrite, resets []interval, found violations) (first map[string]bucketRead, rewrites map[string][]bucketRead) {
 	all := slices.Clone(b.reads)
 	for _, watch := range b.watches {
 		all = append(all, watch.updates...)
@@ -119,10 +133,20 @@ func (b *bucketLog) checkObservations(writes map[string]*bucketWrite, found viol
 		all = slices.AppendSeq(all, maps.Values(content))
 	}
 	slices.SortStableFunc(all, func(a, b bucketRead) int { return a.at.Compare(b.at) })
-	first := map[string]bucketRead{}
+	first, rewrites = map[string]bucketRead{}, map[string][]bucketRead{}
 	for _, r := range all {
 		earlier, seen := first[r.value]
-		switch w := writes[r.value]; {
+		w := writes[r.value]
+		firstRevision := earlier.revision
+		if w != nil && w.outcome == wasDone {
+			firstRevision = w.revision
+		}
+		switch {
+		case slices.ContainsFunc(rewrites[r.key], r.equal):
+			continue
+		case b.mayBeRewrite(r, firstRevision, resets):
+			rewrites[r.key] = append(rewrites[r.key], r)
+			continue
 		case seen && !r.equal(earlier):
 			found.add("I12 revision", "I12: key %s was read as %s and as %s", r.key, earlier, r)
 		case seen:
@@ -136,7 +160,7 @@ func (b *bucketLog) checkObservations(writes map[string]*bucketWrite, found viol
 			first[r.value] = r
 		}
 	}
-	return first
+	return first, rewrites
 }
 
 // check verifies that the watcher saw each key's revisions in order, and the final one last.
@@ -152,7 +176,7 @@ func (w *bucketWatch) check(final map[string]bucketRead, recreations []interval,
 		return
 	}
 	for _, key := range slices.Sorted(maps.Keys(final)) {
-		// A watcher is not notified when a write that it has seen is lost.
+		// A watcher learns that a write which it has seen is lost only when its client recreates it, which may be after the run.
 		if !last[key].equal(final[key]) && (last[key].revision < final[key].revision || !mayVanish(last[key].value)) {
 			found.add("I12 watch", "I12: a watcher in %s last saw key %s as %s, but it ends as %s", w.region, key, last[key], final[key])
 		}

@@ -71,6 +71,13 @@ func (h *exampleHistory) loseLastWrite() {
 	h.watch.updates = h.watch.updates[:1]
 }
 
+// rewriteLastValue makes the bucket end with its first value under a new revision.
+func (h *exampleHistory) rewriteLastValue() {
+	again := bucketRead{key: "k", value: "a", revision: 100, at: second(40)}
+	h.bucket.final["east"]["k"], h.bucket.final["west"]["k"] = again, again
+	h.watch.updates = append(h.watch.updates, again)
+}
+
 func TestFeatureCheckerDetectsEachViolation(t *testing.T) {
 	type history = exampleHistory
 	tests := []struct {
@@ -118,6 +125,8 @@ func TestFeatureCheckerDetectsEachViolation(t *testing.T) {
 		{"acknowledged write is lost", (*history).loseLastWrite, "I12: the writes to key k"},
 		{"write is lost with a report", func(h *history) { h.loseLastWrite(); h.losses = lossBetween(19, 30, true, true) }, ""},
 		{"write is lost without a report", func(h *history) { h.loseLastWrite(); h.losses = lossBetween(19, 30, true, false) }, "I12: the writes to key k"},
+		{"reverted key is written again", func(h *history) { h.rewriteLastValue(); h.losses = lossBetween(19, 30, true, true) }, ""},
+		{"key is written again without a loss", (*history).rewriteLastValue, "I12: the writes to key k"},
 		{"recreated bucket is empty", func(h *history) {
 			h.bucket.final, h.bucket.recreations = map[string]map[string]bucketRead{"east": {}, "west": {}}, []interval{{second(30), second(31)}}
 		}, ""},

@@ -64,7 +64,7 @@ func (b *Buckets) ServeChecks() error {
 // checkCopies returns a temporary error unless the mirror may be read. It checks the copies of all connected brokers, because JetStream
 // places a consumer on any of them.
 func (s *servedBucket) checkCopies(ctx context.Context) error {
-	log, current, err := s.source(ctx, s.stream())
+	log, current, err := s.source(ctx)
 	if err != nil || !current {
 		return err
 	}
@@ -196,6 +196,14 @@ func (m *mirrorChecks) start(store server.StreamStore, compare func(context.Cont
 	return next
 }
 
+// hasPassed reports whether the latest comparison has found a copy to match its log.
+func (m *mirrorChecks) hasPassed(store server.StreamStore) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	c := m.latest
+	return c != nil && c.store == store && sys.IsClosed(c.done) && c.err == nil
+}
+
 func (m *mirrorChecks) damage(store server.StreamStore) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -260,8 +268,13 @@ type mirrorCopy struct {
 func (m mirrorCopy) checkEntry(e *entry.Entry) error {
 	found, err := m.store.LoadMsg(uint64(e.Offset), nil)
 	if err == nil {
-		if have := jsapi.StoredMsg(found); have.Subject != string(e.Subject) || !bytes.Equal(have.Data, e.Body) {
+		have := jsapi.StoredMsg(found)
+		if have.Subject != string(e.Subject) || !bytes.Equal(have.Data, e.Body) {
 			return fmt.Errorf("%w at revision %d", errMirrorDiffers, e.Offset)
+		}
+		// The mirrors of 0.5.0 received a replica's headers in the escaped form, which JetStream ignores.
+		if m.history > 1 && isRollup(e.Header) && !isRollup(have.Header) {
+			return fmt.Errorf("%w: it has not applied the purge at revision %d", errMirrorDiffers, e.Offset)
 		}
 		return nil
 	}
@@ -271,12 +284,15 @@ func (m mirrorCopy) checkEntry(e *entry.Entry) error {
 	return m.unreadable(e.Offset, err)
 }
 
+// isRollup reports whether a revision removes the earlier ones, as a purge does.
+func isRollup(header []byte) bool { return len(entry.Value(header, server.JSMsgRollup)) > 0 }
+
 func (m mirrorCopy) isSuperseded(e *entry.Entry) bool {
 	key, next := string(e.Subject), uint64(e.Offset)+1
 	// A purge may arrive between the steps, and leave few revisions, so its marker is looked for again at the end.
 	hasRollup := func(filter string) bool {
 		found, _, err := m.store.LoadNextMsg(filter, filter == ">", next, nil)
-		return err == nil && bytes.Contains(jsapi.StoredMsg(found).Header, []byte(server.JSMsgRollup+":"))
+		return err == nil && isRollup(jsapi.StoredMsg(found).Header)
 	}
 	if hasRollup(key) {
 		return true

@@ -1,16 +1,19 @@
 package tenants
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"geomq/broker/consume/partapi"
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
@@ -34,6 +37,9 @@ type servedBucket struct {
 	name        geo.Bucket
 	unsubscribe func()
 	checks      mirrorChecks
+	compactor   jsapi.Compactor
+	// defined is the bucket's newest log, or nil if it is not known yet. The mirror may still be that of an earlier one.
+	defined atomic.Pointer[geo.CommitLog]
 
 	lookup   sync.Mutex         // guards the fields below
 	last     *server.StreamInfo // of the stream with the bucket's name, or nil if none has been seen
@@ -54,6 +60,23 @@ func (b *Buckets) Serve(bucket geo.Bucket) (err error) {
 	}
 	b.served[bucket] = s
 	return b.API.Conn.Flush()
+}
+
+// SetLog records the newest log of a bucket that is being served. It ignores an older one.
+func (b *Buckets) SetLog(log geo.CommitLog) {
+	bucket, number, _ := log.Log.Bucket()
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	s := b.served[bucket]
+	if s == nil {
+		return
+	}
+	if known := s.defined.Load(); known != nil {
+		if _, knownNumber, _ := known.Log.Bucket(); knownNumber > number {
+			return
+		}
+	}
+	s.defined.Store(&log)
 }
 
 func (b *Buckets) stopServing(bucket geo.Bucket) {
@@ -85,7 +108,7 @@ func (s *servedBucket) stream() *server.StreamInfo {
 		s.last = local
 		return local
 	}
-	if time.Since(s.lookedUp) < lookupInterval {
+	if time.Since(s.lookedUp) < lookupInterval && !s.isOutdated(s.last) {
 		return s.last
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
@@ -101,6 +124,12 @@ func (s *servedBucket) stream() *server.StreamInfo {
 	return s.last
 }
 
+// isOutdated reports whether a stream mirrors an earlier log of the bucket, and is therefore about to be replaced.
+func (s *servedBucket) isOutdated(info *server.StreamInfo) bool {
+	defined := s.defined.Load()
+	return defined != nil && info != nil && isMirror(info) && info.Config.Mirror.Name != defined.Stream()
+}
+
 // isClients reports whether a client's own bucket has the name.
 func (s *servedBucket) isClients() bool {
 	info := s.stream()
@@ -112,9 +141,26 @@ func (s *servedBucket) unavailable(why string) *server.ApiError {
 	return &server.ApiError{Code: 503, ErrCode: jsapi.CodeRefused, Description: fmt.Sprintf("the bucket %s %s: try again", s.name, why)}
 }
 
-// source returns the log from which a mirror was built. A mirror is created only once its log is complete. So if that log has been
+// source returns the log from which the bucket is read. Unless current is true, only its mirror can be read.
+//
+// After a move or a restore, the home acknowledges puts before it has replaced its mirror. A log that accepts puts is complete, so it
+// takes precedence over that of the mirror.
+func (s *servedBucket) source(ctx context.Context) (log geo.CommitLog, current bool, err error) {
+	log, current, err = s.sourceOf(ctx, s.stream())
+	defined := s.defined.Load()
+	if defined == nil || (current && log == *defined) {
+		return log, current, err
+	}
+	info, infoErr := s.Logs.Info(ctx, *defined)
+	if infoErr == nil && len(logdef.TopicsOf(&info.Config)) > 0 {
+		return *defined, true, nil
+	}
+	return log, current, cmp.Or(err, jsapi.IgnoreNoStream(infoErr))
+}
+
+// sourceOf returns the log from which a mirror was built. A mirror is created only once its log is complete. So if that log has been
 // removed or replaced since, current is false, and the region has only the mirror's old values until the next one is built.
-func (s *servedBucket) source(ctx context.Context, mirror *server.StreamInfo) (log geo.CommitLog, current bool, err error) {
+func (s *servedBucket) sourceOf(ctx context.Context, mirror *server.StreamInfo) (log geo.CommitLog, current bool, err error) {
 	if mirror == nil || !isMirror(mirror) {
 		return log, false, s.unavailable("is being built in this region")
 	}
@@ -141,7 +187,7 @@ func (s *servedBucket) viewOf(log geo.CommitLog) partapi.View {
 
 // View implements partapi.Source.
 func (s *servedBucket) View(ctx context.Context) (partapi.View, error) {
-	log, current, err := s.source(ctx, s.stream())
+	log, current, err := s.source(ctx)
 	if err == nil && !current {
 		err = s.unavailable("is being rebuilt in this region")
 	}
@@ -150,7 +196,7 @@ func (s *servedBucket) View(ctx context.Context) (partapi.View, error) {
 
 // Get implements partapi.Source.
 func (s *servedBucket) Get(ctx context.Context, request server.JSApiMsgGetRequest) (*server.StoredMsg, error) {
-	log, current, err := s.source(ctx, s.stream())
+	log, current, err := s.source(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -192,18 +238,4 @@ func (s *servedBucket) answerGet(body []byte) []byte {
 	}
 	text, _ := json.Marshal(response) // JetStream's types always marshal
 	return text
-}
-
-// admitConsumer returns the refusal of a new consumer on a stream, or nil.
-func (b *Buckets) admitConsumer(stream string) *server.ApiError {
-	s := b.servedAs(stream)
-	if s == nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), readTimeout)
-	defer cancel()
-	if err := s.checkCopies(ctx); err != nil {
-		return partapi.APIError(stream, err)
-	}
-	return nil
 }

@@ -47,7 +47,7 @@
 //
 // [Buckets] creates the stream of each multi-region KV bucket as a mirror of the local copy of its log, so revisions
 // equal offsets in every region. It holds only derived data and is rebuilt if it diverges. A key's value is read from the
-// log, and the mirror gets a new consumer only after its copies have been compared with the log (bucket_reads.go).
+// log (bucket_reads.go), and the mirror gets a new consumer only after its copies have been compared with the log (bucket_watchers.go).
 //
 // # Leaf nodes
 //

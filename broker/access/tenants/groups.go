@@ -40,10 +40,12 @@ func (s *ClientStreams) ServeGroups(prefix string, groups *consumers.Manager, is
 				return
 			}
 			if r.Creates() {
-				if refusal := s.buckets.admitConsumer(r.Stream); refusal != nil {
+				request, refusal := s.buckets.admitConsumer(r.Stream, m.Data)
+				if refusal != nil {
 					s.refuse(m, refusal)
 					return
 				}
+				m.Data = request
 			}
 			s.forward(m, endpoint)
 		}

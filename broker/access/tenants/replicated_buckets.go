@@ -3,6 +3,7 @@ package tenants
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"strconv"
@@ -13,6 +14,7 @@ import (
 
 	"geomq/broker/consume/partapi"
 	"geomq/broker/log/logdef"
+	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/geo"
 	"geomq/internal/sys"
@@ -35,6 +37,7 @@ type BucketsConfig struct {
 type BucketLogs interface {
 	Info(ctx context.Context, id geo.CommitLog) (*server.StreamInfo, error)
 	CopyInfo(id geo.CommitLog) *server.StreamInfo
+	Open(id geo.CommitLog) (part.Store, error)
 	Newest(ctx context.Context, id geo.CommitLog, topics geo.Topics) (geo.Offset, error)
 }
 
@@ -242,10 +245,32 @@ func (b *Buckets) Stale(ctx context.Context, log geo.CommitLog, truncated geo.Ra
 func (b *Buckets) Close(ctx context.Context, bucket geo.Bucket) error {
 	defer b.stopServing(bucket)
 	have, err := b.State(ctx, bucket)
-	if err != nil || have.Log == "" {
-		return nil // geomq has no stream of that name
+	switch {
+	case errors.Is(err, jsapi.ErrConflict):
+		return nil
+	case err != nil || have.Log == "":
+		return err
 	}
 	return b.Remove(ctx, bucket.Stream())
+}
+
+// Compact removes the bytes of dropped revisions from the files of this broker's copy of a mirror. In a cluster, they remain in its
+// Raft log until a call after JetStream's next snapshot, which takes at most three minutes.
+func (b *Buckets) Compact(ctx context.Context, bucket geo.Bucket) error {
+	s := b.servedAs(bucket.Stream())
+	store, err := b.API.LocalStore(bucket.Stream())
+	if s == nil || err != nil {
+		return nil
+	}
+	// A mirror that has ignored a purge must be rebuilt, even if no client ever watches it.
+	if log, current, _ := s.source(ctx); current && !s.checks.hasPassed(store) {
+		s.checks.start(store, func(ctx context.Context) error { return s.compare(ctx, log, store) })
+	}
+	err = b.API.Compact(ctx, bucket.Stream(), &s.compactor)
+	if now, _ := b.API.LocalStore(bucket.Stream()); err == nil || now != store { // a copy may be removed at any time
+		return nil
+	}
+	return fmt.Errorf("compact the files of bucket %s: %w", bucket, err)
 }
 
 // BucketRefusal returns the error response for a put that was not stored or whose outcome is unknown.

@@ -25,7 +25,8 @@ func (c *consumer) bindSubscriber(now time.Time) time.Time {
 		return now.Add(tickInterval)
 	}
 	if c.isBound() {
-		q.add(&pull{Request: demand.NewPush(c.client, now)}, now)
+		_, _, isBucket := c.part.id.Log.Bucket()
+		q.add(&pull{Request: demand.NewPush(c.client, now), toMirror: isBucket && c.client.Direct}, now)
 		return now.Add(tickInterval)
 	}
 	return now.Add(min(max(now.Sub(c.activeAt)/8, minBindInterval), maxBindInterval))

@@ -20,12 +20,14 @@ const (
 type pull struct {
 	demand.Request
 	fetch *fetch // nil for a client
+	// toMirror is set for the stream that mirrors a bucket's log. It needs the original headers, because they mark a purge.
+	toMirror bool
 	// subscribedAt is when the inbox was last seen to have a subscriber.
 	subscribedAt time.Time
 }
 
 func (r *pull) form() part.Form {
-	if r.fetch != nil {
+	if r.fetch != nil || r.toMirror {
 		return part.Canonical
 	}
 	return part.Escaped

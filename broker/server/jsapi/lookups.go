@@ -25,6 +25,14 @@ func (c *Client) LocalStore(stream string) (server.StreamStore, error) {
 	return private.StoreOf(s, cmp.Or(c.account, datadir.AppAccount), stream)
 }
 
+// Compactor has the state of Client.Compact for one stream. The zero value is ready for use.
+type Compactor = private.Compactor
+
+// Compact removes the bytes of removed messages from the files of this broker's copy of a stream.
+func (c *Client) Compact(ctx context.Context, stream string, state *Compactor) error {
+	return state.Compact(ctx, c.Server(), cmp.Or(c.account, datadir.AppAccount), stream)
+}
+
 // CopyInfo describes this broker's copy of a stream, which may be a follower's. It returns nil if there is none, or if it is in memory.
 func (c *Client) CopyInfo(stream string) *server.StreamInfo {
 	store, err := c.LocalStore(stream)

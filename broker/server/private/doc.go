@@ -23,6 +23,8 @@
 //   - consumer.go applies the server's defaults and checks to the settings of a cursor, so that both accept the same ones.
 //   - imports.go removes an import from a running account, when a team loses a right. The server has only a method to add one.
 //   - refusal.go tells a rejected broker the reason. It would otherwise see only an authorization violation.
+//   - compact.go rewrites the blocks of a bucket's mirror, so that purged values leave the disk. The server can erase only a message
+//     that still exists, and replacing the stream would interrupt its watchers.
 //   - stream.go, with message.go, finds a stream for the uses above. It also exposes the store of a client's stream to backups, which
 //     need its gaps and its positions in its sources at one moment, and no consumer.
 //

@@ -91,3 +91,18 @@ func checkConsumer(cfg *server.ConsumerConfig, _ *server.JSLimitOpts, stream *se
 //
 //go:linkname checkConsumerUpdate github.com/nats-io/nats-server/v2/server.(*Account).checkNewConsumerConfig
 func checkConsumerUpdate(account *server.Account, old, next *server.ConsumerConfig) error
+
+// flushBlock writes the records that a block has only in memory. The functions for blocks require the locks of the store and the block.
+//
+//go:linkname flushBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).flushPendingMsgsLocked
+func flushBlock(block unsafe.Pointer) (*server.LostStreamData, error)
+
+// loadBlockSize sets the field rbytes of a block to the size of its file, unless it is known.
+//
+//go:linkname loadBlockSize github.com/nats-io/nats-server/v2/server.(*msgBlock).ensureRawBytesLoaded
+func loadBlockSize(block unsafe.Pointer) error
+
+// compactBlock replaces the file of a block with one that has no removed messages.
+//
+//go:linkname compactBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).compactWithFloor
+func compactBlock(block unsafe.Pointer, floor uint64, deleted unsafe.Pointer) error

@@ -9,6 +9,9 @@
 // forwards puts from other regions to the home, in order for each key, so revisions and compare-and-set are consistent
 // everywhere. While the home is unreachable, puts are rejected with an explanation.
 //
+// A client reads its own writes. In the home, gets read the log that has acknowledged the put. Elsewhere, the forwarder holds
+// the acknowledgement until a get returns its revision. A slave accepts no puts, so its gets have no such guarantee.
+//
 // The newest Definition wins. All methods are safe for concurrent use.
 //
 // A bucket cannot have a name that a client or a team already uses. An application that creates a replicated bucket at
@@ -33,6 +36,9 @@
 // The log keeps only the newest revisions of each key, so it has no seals. It has no other retention, because a rebuilt
 // region would miss keys that rarely change.
 //
+// A purge is an entry with a rollup header. The log of each holder, and each mirror, drops the key's earlier revisions when it
+// receives that entry. Every node then rewrites the files of its mirror, which JetStream would leave as they are.
+//
 // In a cluster, the followers of an empty mirror cannot apply a gap in its source, because nats-server does not
 // replicate where the mirror begins. A node that sees this error removes KV_conf, and the region rebuilds it from the
 // log.
@@ -55,5 +61,6 @@
 // still wanted. If two regions are made the home at once, all regions choose the same definition.
 //
 // If the home loses puts, for example in a restore, a region that had them moves them to its ledger and rebuilds its
-// replica.
+// replica. It then writes their keys again, so that watchers learn that they have reverted (orphans.go). A watcher that has seen
+// a put which no region has kept resumes after a revision that the log has skipped, and receives all current values instead.
 package kv

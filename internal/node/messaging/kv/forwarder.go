@@ -3,6 +3,7 @@ package kv
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"geomq/broker/access/tenants"
 	"geomq/geo"
@@ -19,7 +21,7 @@ import (
 )
 
 const (
-	// forwardTimeout limits a put. Clients wait for five seconds.
+	// forwardTimeout limits a put, including the wait until this region serves it. Clients wait for five seconds.
 	forwardTimeout = 4 * time.Second
 	// maxInFlight limits concurrently forwarded puts. Further ones wait.
 	maxInFlight = 1000
@@ -34,7 +36,7 @@ type forwarder struct {
 
 	mu   sync.Mutex // guards the fields below
 	subs map[geo.Bucket]*nats.Subscription
-	last map[string]chan struct{} // keyed by key: closed when the newest put has finished
+	last map[string]chan struct{} // keyed by key: closed when the home has answered the newest put
 }
 
 // setEnabled starts or stops forwarding the puts of a bucket.
@@ -69,7 +71,7 @@ func (f *forwarder) stop() {
 	}
 }
 
-// handle forwards one put after earlier puts of the same key have finished.
+// handle forwards one put after the home has answered the earlier puts of the same key.
 func (f *forwarder) handle(m *nats.Msg) {
 	f.slots <- struct{}{}
 	ended := make(chan struct{})
@@ -81,22 +83,43 @@ func (f *forwarder) handle(m *nats.Msg) {
 		if before != nil {
 			<-before
 		}
-		answer := f.manager.forward(m)
-		if m.Reply != "" && answer != nil {
-			_ = m.Respond(answer) // the client may be gone
-		}
+		ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
+		defer cancel()
+		answer := f.manager.forward(ctx, m)
 		f.mu.Lock()
 		if f.last[m.Subject] == ended {
 			delete(f.last, m.Subject)
 		}
 		f.mu.Unlock()
 		close(ended)
+		if m.Reply != "" && answer != nil {
+			_ = m.Respond(f.manager.awaitServed(ctx, m.Subject, answer)) // the client may be gone
+		}
 		<-f.slots
 	}()
 }
 
+// awaitServed returns the home's reply to a put once this region's gets return that put, or an error reply if ctx ends first.
+func (mgr *Manager) awaitServed(ctx context.Context, key string, answer []byte) []byte {
+	var ack jetstream.PubAck
+	_ = json.Unmarshal(answer, &ack) // anything but an acknowledgement has no sequence
+	log, err := geo.ParseCommitLog(ack.Stream)
+	if err != nil || ack.Sequence == 0 {
+		return answer
+	}
+	bucket := bucketOf(key)
+	if ack.Duplicate { // the first put with its ID may have had another key
+		key = string(bucket.Topic())
+	}
+	if mgr.Broker.Buckets().AwaitRevision(ctx, log, key, geo.Offset(ack.Sequence)) {
+		return answer
+	}
+	return tenants.BucketRefusal(fmt.Sprintf("bucket %s: its home %s has stored the put as revision %d, but reads in %s do not return it yet: see geomq link ls",
+		bucket, log.Origin, ack.Sequence, mgr.Config.Region))
+}
+
 // forward returns the home region's reply, or an error reply.
-func (mgr *Manager) forward(m *nats.Msg) []byte {
+func (mgr *Manager) forward(ctx context.Context, m *nats.Msg) []byte {
 	d, known := mgr.Of(bucketOf(m.Subject))
 	if !known || d.Deleted {
 		return tenants.BucketRefusal(fmt.Sprintf("bucket %s no longer exists", bucketOf(m.Subject)))
@@ -107,8 +130,6 @@ func (mgr *Manager) forward(m *nats.Msg) []byte {
 	if mgr.lost(d.Home) {
 		return mgr.readOnly(d, nil)
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), forwardTimeout)
-	defer cancel()
 	answer, err := mgr.Network.Put(ctx, d.Home, &nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data})
 	switch {
 	case errors.Is(err, context.DeadlineExceeded):

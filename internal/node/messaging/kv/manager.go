@@ -25,6 +25,12 @@ const (
 	reconcileInterval = time.Second
 	// buildTimeout is how long one round waits for a mirror to catch up, before it turns to the other buckets.
 	buildTimeout = 5 * time.Second
+	// These are the shortest pauses between two passes over the mirrors' files, and over the ledger.
+	compactInterval = time.Minute
+	ledgerInterval  = 2 * time.Second
+	// The pause after a long pass is pauseFactor times its duration. maxPause leaves time to erase a value within ten minutes.
+	pauseFactor = 20
+	maxPause    = 4 * time.Minute
 )
 
 // Deps are the dependencies of a Manager.
@@ -94,6 +100,7 @@ func (mgr *Manager) define(d Definition) {
 	if !mgr.Update(d) {
 		return
 	}
+	mgr.Broker.Buckets().SetLog(d.Log()) // before that log accepts puts
 	mgr.Node.Start(d.Bucket, mgr.logOf(d), d.Log())
 	mgr.changed.Notify()
 }
@@ -101,6 +108,10 @@ func (mgr *Manager) define(d Definition) {
 // Run reconciles the buckets until ctx is cancelled.
 func (mgr *Manager) Run(ctx context.Context) {
 	defer mgr.forwarder.stop()
+	var background sync.WaitGroup
+	defer background.Wait()
+	background.Go(func() { repeat(ctx, "erase the dropped revisions of buckets", compactInterval, mgr.compactMirrors) })
+	background.Go(func() { repeat(ctx, "compare the ledger with buckets", ledgerInterval, mgr.checkLedger) })
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	for {
@@ -115,6 +126,25 @@ func (mgr *Manager) Run(ctx context.Context) {
 		}
 		timer.Reset(reconcileInterval)
 	}
+}
+
+// repeat runs a pass at intervals until ctx is cancelled.
+func repeat(ctx context.Context, name string, interval time.Duration, pass func(context.Context) error) {
+	for pause := interval; sys.Sleep(ctx, pause); {
+		began := time.Now()
+		sys.Task{Name: name}.Report(ctx, pass(ctx))
+		pause = min(max(pauseFactor*time.Since(began), interval), maxPause)
+	}
+}
+
+// compactMirrors erases all revisions that the mirrors have dropped. It cannot select those of purged keys, because a region that
+// was disconnected does not learn of a purge that later puts have replaced.
+func (mgr *Manager) compactMirrors(ctx context.Context) error {
+	var errs []error
+	for _, d := range mgr.All() {
+		errs = append(errs, mgr.Broker.Buckets().Compact(ctx, d.Bucket))
+	}
+	return errors.Join(errs...)
 }
 
 // setProblem stores a bucket's local error, and logs it if it has changed.
@@ -145,11 +175,13 @@ func (mgr *Manager) reconcile(ctx context.Context, d Definition) error {
 	if err := mgr.Broker.Buckets().Serve(d.Bucket); err != nil {
 		return err
 	}
+	mgr.Broker.Buckets().SetLog(d.Log())
 	if err := mgr.rebuildIfDamaged(ctx, d); err != nil { // on every node, because each checks its own copy
 		return err
 	}
-	if err := mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region); err != nil {
-		return mgr.unlessSlave(err)
+	// A slave must continue. It would otherwise keep the values in previous logs and mirrors, which no purge reaches.
+	if err := mgr.unlessSlave(mgr.forwarder.setEnabled(d.Bucket, d.Home != mgr.Config.Region)); err != nil {
+		return err
 	}
 	if err := mgr.Broker.CloseDivergedBucket(ctx, d.Bucket); err != nil { // on every node: only followers notice it
 		return err
