@@ -120,8 +120,12 @@ func TestSubReadsTheSameFromEverySource(t *testing.T) {
 			"ORDERS --origin paris --from 1h --to 1000000": nil,
 		} {
 			line := append(strings.Fields("sub --json "+selection), source...)
-			if got := subMessages(t, do(exitOK, line...).out); fmt.Sprint(got) != fmt.Sprint(want) {
+			r := do(exitOK, line...)
+			if got := subMessages(t, r.out); fmt.Sprint(got) != fmt.Sprint(want) {
 				t.Errorf("%v: got %v, want %v", line, got, want)
+			}
+			if strings.Contains(r.err, "cluster") {
+				t.Errorf("%v: a single broker warns: %s", line, r.err)
 			}
 		}
 		contains(t, do(exitFailed, append([]string{"sub", "BILLS", "--to", "end"}, source...)...).err, "BILLS", "ORDERS@tokyo")

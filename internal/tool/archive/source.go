@@ -47,6 +47,7 @@ type storage interface {
 type stream struct {
 	// Stream has at least the name, the role, the configuration and the extent, which includes a lost front.
 	saved.Stream
+	// uncommitted is zero if the format does not know such offsets.
 	uncommitted geo.Range
 	// read yields the canonical entries in r. It yields a *DamageError without a Part before the entry that follows the damage, and
 	// continues. It need not report offsets that are merely absent.
@@ -134,7 +135,7 @@ func (s *Source) describe(ctx context.Context, id geo.CommitLog) (*Part, error) 
 	}
 	p := &Part{
 		ID: id, Offsets: stored.Range(), Epochs: form.Extent.Epochs, Replica: stored.Role == saved.Replica,
-		Uncommitted: stored.uncommitted, stream: stored,
+		Uncommitted: stored.uncommitted.Intersect(Selection{}.within(stored.Range())), stream: stored,
 	}
 	if p.deleted, err = s.deletions.Offsets(ctx, id); err != nil {
 		return nil, err
