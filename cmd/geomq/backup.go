@@ -33,7 +33,7 @@ func newBackup(a *app) *cobra.Command {
 	var f backupFlags
 	cmd := &cobra.Command{
 		Use:   "backup ADDRESS",
-		Short: "Back up a running region, and list and verify backups",
+		Short: "Back up a running region, and list, verify and erase from backups",
 		Long: `backup ADDRESS copies a running region to a directory, a file or a bucket. It
 includes logs, plain JetStream streams, KV buckets, object stores, consumers and
 consumer groups with their positions, ledgers, users and configuration. Use
@@ -68,7 +68,7 @@ If the nodes have a users file, the role admin is required.`,
 	cmd.Flags().BoolVar(&f.json, "json", false, "print one JSON object")
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
 	cmd.SetUsageTemplate(runnableUsage)
-	cmd.AddCommand(newBackupList(a), newBackupCheck(a))
+	cmd.AddCommand(newBackupList(a), newBackupCheck(a), newBackupErase(a))
 	return cmd
 }
 

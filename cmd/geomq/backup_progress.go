@@ -39,7 +39,9 @@ func (b *backupBar) show(p backup.Progress) {
 	b.lastShown = now
 	total := max(p.Total, p.Messages)
 	text := fmt.Sprintf("%s %s: %s of %s messages, %s", b.action, term.Clean(p.Stream), term.Count(p.Messages), term.Count(total), term.Bytes(p.Bytes))
-	if elapsed := now.Sub(b.started); elapsed > etaDelay && p.Messages > 0 {
+	if p.Total == 0 { // it is unknown
+		text = fmt.Sprintf("%s %s: %s messages, %s", b.action, term.Clean(p.Stream), term.Count(p.Messages), term.Bytes(p.Bytes))
+	} else if elapsed := now.Sub(b.started); elapsed > etaDelay && p.Messages > 0 {
 		text += "  ETA " + term.Duration(time.Duration(float64(elapsed)*float64(total-p.Messages)/float64(p.Messages)))
 	}
 	if b.live != nil {

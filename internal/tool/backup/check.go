@@ -30,7 +30,23 @@ type Report struct {
 // Check verifies a whole backup: each object against its checksum, and each sealed block against its origin's seal.
 // Corruption is listed in the Report; an error means that the check could not be completed.
 func Check(ctx context.Context, from store.Store, x *Index, onProgress func(Progress)) (*Report, error) {
-	return checkPart(ctx, from, x, x, onProgress)
+	return checkCurrent(ctx, from, x, onProgress, func(x *Index) *Index { return x })
+}
+
+// checkCurrent checks the part of a backup that choose returns. An erasure may replace the index and delete its objects meanwhile,
+// which looks like damage, so it then checks the new index.
+func checkCurrent(ctx context.Context, from store.Store, x *Index, onProgress func(Progress), choose func(*Index) *Index) (*Report, error) {
+	for {
+		report, err := checkPart(ctx, from, x, choose(x), onProgress)
+		if err != nil || len(report.Damage) == 0 {
+			return report, err
+		}
+		current, unreadable := Open(ctx, from, x.ID)
+		if unreadable != nil || len(current.Erasures) <= len(x.Erasures) {
+			return report, nil
+		}
+		x = current
+	}
 }
 
 // checkPart verifies the messages of part, and reports all holes of the backup x.
@@ -81,7 +97,8 @@ func (c *checker) reportDamage(ctx context.Context, s *Stream, cause error) erro
 	c.record(ctx, cause)
 	unread := s.Segments
 	if bad, ok := errors.AsType[*SegmentError](cause); ok { // it may belong to the seals of s, and then none of s was read
-		unread = unread[slices.Index(unread, bad.Segment)+1:]
+		at := slices.IndexFunc(unread, func(s Segment) bool { return s.Object == bad.Segment.Object })
+		unread = unread[at+1:]
 	}
 	for _, segment := range unread {
 		err := readSegment(ctx, c.from, segment, func(*entry.Entry) bool { return true })
@@ -108,6 +125,11 @@ func (c *checker) record(ctx context.Context, damage error) {
 // CheckNew is like Check, but reads only the segments written for this backup, plus the seals and journals. It
 // reports holes in the other segments too.
 func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(Progress)) (*Report, error) {
+	return checkCurrent(ctx, from, x, onProgress, newPart)
+}
+
+// newPart returns x without the segments that it has reused.
+func newPart(x *Index) *Index {
 	fresh := *x
 	fresh.Streams = slices.Clone(x.Streams)
 	for i := range fresh.Streams {
@@ -123,7 +145,7 @@ func CheckNew(ctx context.Context, from store.Store, x *Index, onProgress func(P
 		}
 		s.Stream = upTo(s.Stream, s.Last)
 	}
-	return checkPart(ctx, from, x, &fresh, onProgress)
+	return &fresh
 }
 
 type checker struct {

@@ -2,14 +2,16 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
+	"time"
 
 	"geomq/broker/log/logstore"
 	"geomq/broker/log/snapshot"
 	"geomq/geo"
+	"geomq/geo/entry"
 	"geomq/geo/saved"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/tool/backup/store"
@@ -54,7 +56,12 @@ func deletionsOf(ctx context.Context, from store.Store, x *Index) (*Deletions, e
 	if s == nil {
 		return ReadDeletions(nil)
 	}
-	return ReadDeletions(Messages(ctx, from, s))
+	d, err := ReadDeletions(Messages(ctx, from, s))
+	if err != nil {
+		return nil, err
+	}
+	d.records.last = s.Last
+	return d, nil
 }
 
 // Offsets returns the offsets of a log that a numbered or a provisional deletion names.
@@ -63,13 +70,39 @@ func (d *Deletions) Offsets(ctx context.Context, log geo.CommitLog) (geo.Ranges,
 	return geo.Deleted(deletions), err
 }
 
-// journal is a read-only logs.DeletionStore.
-type journal struct{ byKey map[string]logstore.Record }
+// journal is a logs.DeletionStore. It keeps its changes as those of the journal's stream.
+type journal struct {
+	byKey map[string]logstore.Record
+	// last is the stream's last offset. added has the new messages, and removed the offsets of deleted ones.
+	last    geo.Offset
+	added   []entry.Entry
+	removed geo.Ranges
+}
 
 func (j *journal) RecordOf(_ context.Context, key string) (logstore.Record, bool, error) {
 	record, ok := j.byKey[key]
 	return record, ok, nil
 }
 
-func (*journal) Put(context.Context, string, []byte) (uint64, error) { return 0, errors.ErrUnsupported }
-func (*journal) DeleteAll(context.Context, []uint64) error           { return errors.ErrUnsupported }
+func (j *journal) Put(_ context.Context, key string, data []byte) (uint64, error) {
+	if _, exists := j.byKey[key]; exists {
+		return 0, fmt.Errorf("%w: %s", logstore.ErrKeyExists, key)
+	}
+	subject, err := logstore.RecordSubject(key)
+	if err != nil {
+		return 0, err
+	}
+	now := time.Now()
+	j.last++
+	j.added = append(j.added, entry.Entry{Offset: j.last, Time: now.UnixNano(), Subject: []byte(subject), Body: data})
+	j.byKey[key] = logstore.Record{Seq: uint64(j.last), Key: key, Data: data, At: now}
+	return uint64(j.last), nil
+}
+
+func (j *journal) DeleteAll(_ context.Context, seqs []uint64) error {
+	maps.DeleteFunc(j.byKey, func(_ string, r logstore.Record) bool { return slices.Contains(seqs, r.Seq) })
+	for _, seq := range seqs {
+		j.removed = j.removed.Add(geo.Range{First: geo.Offset(seq), Last: geo.Offset(seq)})
+	}
+	return nil
+}

@@ -1,4 +1,4 @@
-// Package backup creates, verifies and prunes incremental backups of a region.
+// Package backup creates, verifies and prunes incremental backups of a region, and erases messages from them.
 //
 //	b, err := backup.Make(ctx, backup.Config{Source: source, Store: store, Keep: 7})
 //	all, err := backup.List(ctx, store)
@@ -19,6 +19,7 @@
 //	backups/ID         the Index of one backup, written last
 //	data/ID/NUMBER     a segment: messages of one stream, in internal/node/operations/export format
 //	running/ID/NUMBER  segment metadata of a running or interrupted backup
+//	running/ID/begun   exists while a backup runs, or if it was killed; an erasure has a similar marker
 //
 // # Guarantees
 //
@@ -41,6 +42,12 @@
 //
 // Pruning lists the segments, then checks that no backup is running, and only then reads the indexes. It therefore
 // cannot remove a segment of a concurrent backup, whatever the clocks say.
+//
+// # Erasure
+//
+// An [Eraser] replaces the segments that have some messages with copies that do not. Each hole in a log gets a provisional deletion
+// with the entry's digest, so the block still matches its seal, and a restored region treats it like a purge that was made while its
+// origin was down. erase.go has the order of the steps.
 //
 // # Failure
 //

@@ -30,23 +30,32 @@ func Holes(ctx context.Context, from store.Store, x *Index) ([]Hole, error) {
 }
 
 func (c *checker) holes(ctx context.Context) (holes []Hole, err error) {
-	for _, s := range c.index.Streams {
-		id, isLog := s.Log()
-		if !isLog || id.Compacted() {
-			continue
-		}
-		form, err := snapshot.FormOf(s.Stream)
+	for i := range c.index.Streams {
+		s := &c.index.Streams[i]
+		offsets, err := c.deletions.unexplained(ctx, s, geo.Union(s.LostFront, s.Gaps))
 		if err != nil {
 			return nil, err
 		}
-		deleted, err := c.deletions.Offsets(ctx, id)
-		if err != nil {
-			return nil, err
-		}
-		reasons := geo.Reasons{Epochs: form.Extent.Epochs, Deleted: deleted, Accepted: form.Gaps}
-		if offsets := geo.Classify(geo.Union(s.LostFront, s.Gaps), 1, reasons); len(offsets) > 0 {
+		if id, _ := s.Log(); len(offsets) > 0 {
 			holes = append(holes, Hole{id, offsets})
 		}
 	}
 	return holes, nil
+}
+
+// unexplained returns those of a stream's absent offsets that need a recorded reason, and have none.
+func (d *Deletions) unexplained(ctx context.Context, s *Stream, absent geo.Ranges) (geo.Ranges, error) {
+	id, isLog := s.Log()
+	if !isLog || id.Compacted() {
+		return nil, nil
+	}
+	form, err := snapshot.FormOf(s.Stream)
+	if err != nil {
+		return nil, err
+	}
+	deleted, err := d.Offsets(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	return geo.Classify(absent, 1, geo.Reasons{Epochs: form.Extent.Epochs, Deleted: deleted, Accepted: form.Gaps}), nil
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
+	"iter"
 	"slices"
 	"strings"
 	"time"
@@ -31,9 +32,11 @@ const (
 	data    = "data/"
 	running = "running/"
 	// damaged is the prefix of markers for objects that Check found corrupt. Later backups do not reuse them.
-	damaged  = "damaged/"
-	format   = 1
-	idLayout = "20060102T150405Z"
+	damaged = "damaged/"
+	// begunMarker exists under running and a backup's ID until the backup has ended.
+	begunMarker = "begun"
+	format      = 1
+	idLayout    = "20060102T150405Z"
 )
 
 // Index describes one backup.
@@ -47,6 +50,8 @@ type Index struct {
 	Streams []Stream     `json:"streams"`
 	// Written is the number of message bytes that this backup added to the store.
 	Written uint64 `json:"written"`
+	// Erasures lists the changes since the backup was made, oldest first.
+	Erasures []Erasure `json:"erasures,omitempty"`
 }
 
 // Stream is a backed-up stream and its segments.
@@ -70,6 +75,8 @@ type Segment struct {
 	// Tail and TailSum are the offset and digest of its last message.
 	Tail    geo.Offset `json:"tail,omitempty"`
 	TailSum string     `json:"tail_sum,omitempty"`
+	// Erased are the offsets whose messages an Eraser has left out of this copy of a segment.
+	Erased geo.Ranges `json:"erased,omitempty"`
 }
 
 func (s *Segment) covers() geo.Range { return geo.Range{First: s.First, Last: s.Last} }
@@ -85,12 +92,23 @@ func (x *Index) Totals() (messages, bytes uint64) {
 
 // Size returns the total size of the backup's objects, including those shared with other backups.
 func (x *Index) Size() (size int64) {
-	for i := range x.Streams {
-		for _, segment := range x.Streams[i].Segments {
-			size += segment.Size
-		}
+	for _, segment := range x.segments() {
+		size += segment.Size
 	}
 	return size
+}
+
+// segments yields all segments of the backup with their streams.
+func (x *Index) segments() iter.Seq2[*Stream, Segment] {
+	return func(yield func(*Stream, Segment) bool) {
+		for i := range x.Streams {
+			for _, segment := range x.Streams[i].Segments {
+				if !yield(&x.Streams[i], segment) {
+					return
+				}
+			}
+		}
+	}
 }
 
 // find returns the stream with the given role and name, or nil.

@@ -22,8 +22,8 @@ import (
 	"geomq/internal/tool/restoring"
 )
 
-// orphanIn puts an entry into the ledger of a stopped node. It waits for an operator there.
-func orphanIn(t *testing.T, cfg *configs.Config, offset geo.Offset) {
+// putOrphan puts an entry into the ledger of a stopped node. It waits for an operator there.
+func putOrphan(t *testing.T, cfg *configs.Config, offset geo.Offset, subject, body string) {
 	t.Helper()
 	b := must.Get(broker.Open(t.Context(), broker.Config{
 		Name: cfg.Node, Cluster: string(cfg.Region), Data: cfg.Data, Listen: "127.0.0.1:0", Secret: must.Get(cfg.Gossip.Key.Derived())(t),
@@ -31,7 +31,7 @@ func orphanIn(t *testing.T, cfg *configs.Config, offset geo.Offset) {
 	defer b.Close()
 	must.NoError(t, must.Get(logs.OpenLedger(t.Context(), b, 1))(t).Put(t.Context(), ledger.Record{
 		Log: geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: cfg.Region}, Epoch: 1, At: time.Now(),
-		Entry: entry.Entry{Offset: offset, Subject: []byte("orders.1"), Body: []byte(cfg.Node)},
+		Entry: entry.Entry{Offset: offset, Subject: []byte(subject), Body: []byte(body)},
 	}))
 }
 
@@ -42,7 +42,7 @@ func TestLedgersOfSlavesAreRestored(t *testing.T) {
 		r.stop()
 	}
 	for i, cfg := range cfgs {
-		orphanIn(t, cfg, geo.Offset(7000+i))
+		putOrphan(t, cfg, geo.Offset(7000+i), "orders.1", cfg.Node)
 	}
 	live := startAll(t, cfgs)
 	masterOf(t, live).publish(t, 1, 3)

@@ -64,21 +64,15 @@ func Make(ctx context.Context, cfg Config) (*Index, error) {
 	streams := inOrder(region.Streams)
 	m.index.Region.Streams = nil
 	// This marker stops a concurrent Prune from deleting segments that this backup may reuse.
-	if err := putJSON(ctx, m.Store, running+m.index.ID+"/begun", struct{}{}); err != nil {
+	marker := running + m.index.ID + "/" + begunMarker
+	if err := putJSON(ctx, m.Store, marker, struct{}{}); err != nil {
 		return nil, err
 	}
-	if err := m.findSegments(ctx); err != nil {
-		return nil, err
-	}
-	for _, s := range streams {
-		m.progress.Total += s.Messages
-	}
-	for _, s := range streams {
-		if err := m.save(ctx, s); err != nil {
-			return nil, fmt.Errorf("back up stream %s: %w", s.String(), err)
-		}
-	}
-	if err := m.confirm(ctx); err != nil {
+	if err := m.saveAll(ctx, streams); err != nil {
+		// The next backup still reuses the segments, but an erasure need not wait for this one.
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), markerTimeout)
+		defer cancel()
+		_ = m.Store.Delete(ctx, marker) // otherwise it counts as killed
 		return nil, err
 	}
 	m.index.Ended = m.Now().UTC()
@@ -86,6 +80,24 @@ func Make(ctx context.Context, cfg Config) (*Index, error) {
 		return nil, err
 	}
 	return &m.index, m.cleanUp(ctx)
+}
+
+// markerTimeout limits how long a failed backup tries to remove its marker.
+const markerTimeout = 5 * time.Second
+
+func (bld *builder) saveAll(ctx context.Context, streams []saved.Stream) error {
+	if err := bld.findSegments(ctx); err != nil {
+		return err
+	}
+	for _, s := range streams {
+		bld.progress.Total += s.Messages
+	}
+	for _, s := range streams {
+		if err := bld.save(ctx, s); err != nil {
+			return fmt.Errorf("back up stream %s: %w", s.String(), err)
+		}
+	}
+	return bld.confirm(ctx)
 }
 
 // inOrder sorts streams so that each is saved before those it refers to, with geomq's journals last. The reason for a
@@ -127,7 +139,7 @@ func (bld *builder) findSegments(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if strings.HasSuffix(object.Name, "/begun") {
+		if strings.HasSuffix(object.Name, "/"+begunMarker) {
 			continue
 		}
 		var p part

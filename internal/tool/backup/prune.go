@@ -51,45 +51,64 @@ func Prune(ctx context.Context, in store.Store, region geo.Region, deployment st
 }
 
 // removeUnreferenced deletes the segments that no index references, unless a backup is running.
-//
-// The order of its steps protects concurrent backups, without comparing clocks. The writer of a candidate started before
-// the check for running backups. It is therefore either found running, or has written its index, which is read next.
-// A backup that starts after the check writes no candidate, and reuses only segments of the remaining indexes.
 func removeUnreferenced(ctx context.Context, in store.Store, now time.Time) error {
-	var candidates []string
-	for _, prefix := range []string{data, damaged} {
-		for object, err := range in.List(ctx, prefix) {
-			if err != nil {
-				return err
-			}
-			candidates = append(candidates, object.Name)
-		}
-	}
-	busy, err := removeAbandoned(ctx, in, now)
+	busy := false
+	names, err := unreferenced(ctx, in, func() (err error) {
+		busy, err = removeAbandoned(ctx, in, now)
+		return err
+	})
 	if err != nil || busy {
 		return err
 	}
-	remaining, err := List(ctx, in)
-	if err != nil {
-		return err
-	}
-	referenced := map[string]bool{}
-	for _, x := range remaining {
-		for _, s := range x.Streams {
-			for _, segment := range s.Segments {
-				referenced[segment.Object] = true
-			}
-		}
-	}
-	for _, name := range candidates {
-		if referenced[strings.TrimPrefix(name, damaged)] {
-			continue
-		}
+	for _, name := range names {
 		if err := in.Delete(ctx, name); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// unreferenced returns the segments that no index references, and their damage markers. They may be deleted if checkRunning has found
+// no running backup.
+//
+// The order of its steps protects concurrent backups, without comparing clocks. The writer of a candidate started before
+// the check for running backups. It is therefore either found running, or has written its index, which is read next.
+// A backup that starts after the check writes no candidate, and reuses only segments of the remaining indexes.
+func unreferenced(ctx context.Context, in store.Store, checkRunning func() error) ([]string, error) {
+	var candidates []string
+	for _, prefix := range []string{data, damaged} {
+		for object, err := range in.List(ctx, prefix) {
+			if err != nil {
+				return nil, err
+			}
+			candidates = append(candidates, object.Name)
+		}
+	}
+	if err := checkRunning(); err != nil {
+		return nil, err
+	}
+	remaining, err := List(ctx, in)
+	if err != nil {
+		return nil, err
+	}
+	referenced := referencedBy(remaining)
+	return slices.DeleteFunc(candidates, func(name string) bool { return referenced[strings.TrimPrefix(name, damaged)] }), nil
+}
+
+func referencedBy(all []*Index) map[string]bool {
+	referenced := map[string]bool{}
+	for _, x := range all {
+		for _, segment := range x.segments() {
+			referenced[segment.Object] = true
+		}
+	}
+	return referenced
+}
+
+// runningID returns the ID of the backup or erasure to which an object under running belongs.
+func runningID(object string) string {
+	id, _, _ := strings.Cut(strings.TrimPrefix(object, running), "/")
+	return id
 }
 
 // removeAbandoned deletes the metadata of abandoned backups, and reports whether any backup is still running.
@@ -98,8 +117,7 @@ func removeAbandoned(ctx context.Context, in store.Store, now time.Time) (busy b
 		if err != nil {
 			return false, err
 		}
-		id, _, _ := strings.Cut(strings.TrimPrefix(object.Name, running), "/")
-		if now.Sub(startTime(id)) > abandonedAfter {
+		if now.Sub(startTime(runningID(object.Name))) > abandonedAfter {
 			if err := in.Delete(ctx, object.Name); err != nil {
 				return false, err
 			}

@@ -15,6 +15,7 @@ import (
 	"geomq/geo/saved"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/operations/export"
+	"geomq/internal/tool/backup/store"
 )
 
 // segmentBytes is the target size of a segment, in message bytes.
@@ -36,6 +37,9 @@ func (bld *builder) reusable(ctx context.Context, s saved.Stream) ([]Segment, er
 		}
 		alive := c.covers().Intersect(s.Range())
 		if n := alive.Len() - s.Gaps.Intersect(alive).Len(); 2*n < c.Messages || n > c.Messages {
+			continue
+		}
+		if len(geo.Minus(c.Erased.Intersect(alive), s.Gaps)) > 0 { // the region still has messages that were erased from the backups
 			continue
 		}
 		kept, next = append(kept, c), c.Last+1
@@ -120,27 +124,37 @@ func missingRanges(s saved.Stream, have []Segment) (all []geo.Range) {
 func (bld *builder) write(ctx context.Context, s saved.Stream, r geo.Range) (Segment, error) {
 	bld.number++
 	segment := Segment{Object: fmt.Sprintf("%s%s/%06d", data, bld.index.ID, bld.number), First: r.First, Last: r.Last}
-	reading, cancel := context.WithCancel(ctx)
+	err := putSegment(ctx, bld.Store, &segment, func(ctx context.Context, w *export.FrameWriter) error {
+		return bld.download(ctx, s, &segment, w)
+	})
+	if err != nil {
+		return segment, err
+	}
+	if err := putJSON(ctx, bld.Store, fmt.Sprintf("%s%s/%06d", running, bld.index.ID, bld.number), part{identity(s), segment}); err != nil {
+		return segment, err
+	}
+	return segment, nil
+}
+
+// putSegment stores the frames that fill writes as the object of a segment, and sets the segment's size and checksum.
+func putSegment(ctx context.Context, to store.Store, segment *Segment, fill func(context.Context, *export.FrameWriter) error) error {
+	name := segment.Object
+	filling, cancel := context.WithCancel(ctx)
 	defer cancel()
 	out, in := io.Pipe()
 	sum, size := sha256.New(), byteCount(0)
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		in.CloseWithError(bld.download(reading, s, &segment, export.NewFrameWriter(io.MultiWriter(in, sum, &size))))
+		in.CloseWithError(fill(filling, export.NewFrameWriter(io.MultiWriter(in, sum, &size))))
 	}()
-	err := bld.Store.Put(ctx, segment.Object, out, -1)
+	err := to.Put(ctx, name, out, -1)
 	cancel()
 	out.Close()
 	<-done
-	if err != nil {
-		return segment, err
-	}
-	segment.Size, segment.Sum = int64(size), hex.EncodeToString(sum.Sum(nil))
-	if err := putJSON(ctx, bld.Store, fmt.Sprintf("%s%s/%06d", running, bld.index.ID, bld.number), part{identity(s), segment}); err != nil {
-		return segment, err
-	}
-	return segment, nil
+	segment.Size = int64(size)
+	segment.Sum = hex.EncodeToString(sum.Sum(nil))
+	return err
 }
 
 // download writes the messages in a segment's range to w, and records them in the segment. A node closes a response

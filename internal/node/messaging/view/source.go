@@ -13,3 +13,17 @@ func Source(e *entry.Entry) (geo.CommitLog, geo.Offset, error) {
 	v, log, err := ParseVector(string(first))
 	return log, v[log].Offset, err
 }
+
+// PositionAfter returns the merge position that a view must store if its entry at an offset is removed, and has no successor. header is
+// the value of that entry's Header, and stored the view's position so far.
+func PositionAfter(stored string, offset geo.Offset, header string) (string, error) {
+	kept, err := parsePosition(stored)
+	if err != nil || kept.offset >= offset {
+		return stored, err
+	}
+	vector, _, err := ParseVector(header)
+	if err != nil {
+		return stored, err
+	}
+	return position{offset: offset, vector: vector}.String(), nil
+}

@@ -20,7 +20,10 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/minio/minio-go/v7"
+
 	"geomq/internal/sys"
+	"geomq/internal/testkit/must"
 )
 
 // gateway is a real S3 server that stores objects as files.
@@ -53,7 +56,7 @@ func newServer(t *testing.T) *server {
 	if err := sys.ReserveAddresses(&s.address); err != nil {
 		t.Fatal(err)
 	}
-	for _, dir := range []string{"buckets/backups", "about"} {
+	for _, dir := range []string{"buckets/backups", "about", "versions"} {
 		if err := os.MkdirAll(filepath.Join(s.files, dir), 0o700); err != nil {
 			t.Fatal(err)
 		}
@@ -67,7 +70,7 @@ func newServer(t *testing.T) *server {
 func (s *server) start() {
 	s.t.Helper()
 	s.process = exec.Command(s.program, "--access", "owl", "--secret", "secret", "--port", s.address, "--quiet",
-		"posix", "--sidecar", filepath.Join(s.files, "about"), filepath.Join(s.files, "buckets"))
+		"posix", "--sidecar", filepath.Join(s.files, "about"), "--versioning-dir", filepath.Join(s.files, "versions"), filepath.Join(s.files, "buckets"))
 	s.process.Stdout, s.process.Stderr = s.t.Output(), s.t.Output()
 	if err := s.process.Start(); err != nil {
 		s.t.Fatal(err)
@@ -124,6 +127,48 @@ func TestSlowS3ListsMoreThanAPage(t *testing.T) {
 		if object != (Object{Name: fmt.Sprintf("log/%05d", i), Size: 9}) {
 			t.Fatalf("%d is %v", i, object)
 		}
+	}
+}
+
+func TestSlowS3RemnantsAreRemovedOrRefused(t *testing.T) {
+	newServer(t)
+	ctx := t.Context()
+	plain := opened(t, "s3://backups/geomq")
+	put(t, plain, "data/a", []byte("a"))
+	must.NoError(t, plain.Delete(ctx, "data/a"))
+	if versions := must.Get(OldVersions(ctx, plain, "data/"))(t); len(versions) > 0 {
+		t.Errorf("a bucket without versioning has %v", versions)
+	}
+
+	client := unwrapped(plain).(*bucket).client
+	must.NoError(t, client.MakeBucket(ctx, "locking", minio.MakeBucketOptions{ObjectLocking: true}))
+	s := opened(t, "s3://locking/geomq")
+	for _, name := range []string{"data/deleted", "data/locked", "data/current", "other"} {
+		put(t, s, name, []byte(name))
+	}
+	until := time.Now().Add(time.Hour)
+	must.NoError(t, client.PutObjectRetention(ctx, "locking", "geomq/data/locked", minio.PutObjectRetentionOptions{Mode: new(minio.Compliance), RetainUntilDate: &until}))
+	for _, name := range []string{"data/deleted", "data/locked", "other"} {
+		must.NoError(t, s.Delete(ctx, name))
+	}
+	must.Get(client.NewMultipartUpload(ctx, "locking", "geomq/data/half", minio.PutObjectOptions{}))(t)
+
+	remnants := func() []Remnant {
+		return append(must.Get(OldVersions(ctx, s, "data/"))(t), must.Get(Unfinished(ctx, s, "data/"))(t)...)
+	}
+	var outcomes []string
+	for _, r := range remnants() {
+		err := r.Remove(ctx)
+		outcomes = append(outcomes, fmt.Sprint(r.Name, " ", err == nil))
+		if err != nil && !strings.Contains(err.Error(), "lock") {
+			t.Errorf("%s: %v", r.Name, err)
+		}
+	}
+	if got, want := strings.Join(outcomes, ", "), "data/deleted true, data/locked false, data/half true"; got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+	if left := remnants(); len(left) != 1 || string(get(t, s, "data/current")) != "data/current" {
+		t.Errorf("left are %v", left)
 	}
 }
 

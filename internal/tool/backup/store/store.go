@@ -88,11 +88,15 @@ func hasCompressedExt(path string) bool {
 // Discard closes a store after a failed backup. It removes an unfinished tar file, but leaves the objects in a
 // directory or bucket. After Close it does nothing.
 func Discard(s Store) error {
-	if c, ok := s.(checked); ok {
-		s = c.Store
-	}
-	if f, ok := s.(*file); ok {
+	if f, ok := unwrapped(s).(*file); ok {
 		return f.discard()
 	}
 	return s.Close()
+}
+
+func unwrapped(s Store) Store {
+	if c, ok := s.(checked); ok {
+		return c.Store
+	}
+	return s
 }
