@@ -145,10 +145,13 @@ func TestSlowRemediesForAFullPath(t *testing.T) {
 func TestSlowRemedyForASharedPath(t *testing.T) {
 	t.Parallel()
 	d := deploy(t, typical, "", 1, 1)
+	// PAY is in use before the backlogs arise. A connection that first sends while their start overflows the queue keeps BBR's
+	// initial estimate of the bandwidth for seconds, and that is just below PAY's rate.
+	pay := d.produce("PAY", 20*time.Millisecond, random(2000))
+	pay.awaitPublishes(100)
 	d.fill("BULK", 100*typical.Rate)
 	d.fill("AUDIT", 3*typical.Rate)
 	live := d.produce("LIVE", 10*time.Millisecond, random(15e3))
-	pay := d.produce("PAY", 20*time.Millisecond, random(2000))
 	command := d.awaitDiagnosis("path", "LIVE,PAY --for")
 	if strings.Contains(command, "BULK") {
 		t.Errorf("%s prefers the largest backlog", command)

@@ -230,3 +230,16 @@ func medianOfThree(measure func() float64) float64 {
 	slices.Sort(results)
 	return results[1]
 }
+
+// awaitPublishes waits until n messages have been sent.
+func (tr *traffic) awaitPublishes(n int) {
+	tr.d.t.Helper()
+	tr.d.await(time.Minute, func() error {
+		tr.mu.Lock()
+		defer tr.mu.Unlock()
+		if len(tr.published) < n {
+			return fmt.Errorf("only %d messages have been sent", len(tr.published))
+		}
+		return nil
+	})
+}
