@@ -113,10 +113,6 @@ func (a *attempt) store(checks []check) (geo.Offset, *server.ApiError) {
 	a.entry.Time = a.part.entryTime(a.now)
 	a.entry.Kept = a.entry.Time
 	a.tail.Append(&a.entry)
-	if strings.EqualFold(string(a.value(server.JSMsgRollup)), server.JSMsgRollupAll) { // compaction applies the rollup of a subject
-		a.tail.Trim(a.entry.Offset)
-		a.part.rolledUp = a.entry.Offset
-	}
 	return a.entry.Offset, nil
 }
 
@@ -207,9 +203,6 @@ func checkLastOfSubject(a *attempt) *server.ApiError {
 	if err != nil {
 		return server.NewJSStreamStoreFailedError(fmt.Errorf("cannot check %s: %w", server.JSExpectedLastSubjSeq, err))
 	}
-	if last < a.part.rolledUp {
-		last = 0
-	}
 	return compareOffset(expected, last)
 }
 
@@ -241,10 +234,14 @@ func checkRollup(a *attempt) *server.ApiError {
 	if a.tail.Config().History == 0 {
 		return server.NewJSStreamRollupFailedError(errors.New("rollup not permitted"))
 	}
-	if kind := strings.ToLower(string(a.value(server.JSMsgRollup))); kind != server.JSMsgRollupSubject && kind != server.JSMsgRollupAll {
+	switch kind := strings.ToLower(string(a.value(server.JSMsgRollup))); kind {
+	case server.JSMsgRollupSubject: // compaction applies it
+		return nil
+	case server.JSMsgRollupAll: // the mirrors of other regions would keep the keys
+		return server.NewJSStreamRollupFailedError(errors.New("a replicated bucket cannot roll up all keys; purge each key, or delete the bucket"))
+	default:
 		return server.NewJSStreamRollupFailedError(fmt.Errorf("rollup value invalid: %q", kind))
 	}
-	return nil
 }
 
 // The checks below refuse features of JetStream that no log has.

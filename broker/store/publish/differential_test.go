@@ -35,7 +35,7 @@ var headerLines = []string{
 	"Nats-Expected-Last-Subject-Sequence-Subject: *.b\r\nNats-Expected-Last-Subject-Sequence: 0",
 	"Nats-Expected-Last-Subject-Sequence-Subject: no subject\r\nNats-Expected-Last-Subject-Sequence: 0",
 	"Nats-Expected-Last-Msg-Id: a", "Nats-Expected-Last-Msg-Id: b",
-	"Nats-Rollup: sub", "Nats-Rollup: SUB", "Nats-Rollup: ALL", "Nats-Rollup: all", "Nats-Rollup: Some", "Nats-Rollup: sub ", "Nats-Rollup: ",
+	"Nats-Rollup: sub", "Nats-Rollup: SUB", "Nats-Rollup: Some", "Nats-Rollup: sub ", "Nats-Rollup: ",
 	"Nats-TTL: 1h", "Nats-TTL: 1ms", "Nats-TTL: -1h", "Nats-TTL: Never", "Nats-TTL: 5", "Nats-TTL: 0", "Nats-TTL: 00", "Nats-TTL: soon",
 	"Nats-Incr: +1", "Nats-Incr: one",
 	"Nats-Schedule: @at 2040-01-01T00:00:00Z", "Nats-Schedule: sometimes", "Nats-Schedule-Time-Zone: UTC", "Nats-Schedule-Target: LOG.b",
@@ -211,7 +211,7 @@ func scripts() map[string][]step {
 			fast("duplicates", 1, mode, "1.0 Nats-Msg-Id: a", "2.1 Nats-Msg-Id: a", "3.2 Nats-Msg-Id: a"), fast("duplicate", 1, mode, "1.2 Nats-Msg-Id: a"))
 	}
 	all["rollup"] = []step{
-		{subject: "LOG.b", reply: "in.1"}, withLines("in.2", "Nats-Rollup: all"),
+		{subject: "LOG.b", reply: "in.1"}, withLines("in.2", "Nats-Rollup: sub"),
 		{subject: "LOG.b", reply: "in.3", header: string(block("Nats-Expected-Last-Subject-Sequence: 0"))},
 	}
 	// Other batches begin slowly, and reduce the flow of the first. One of them ends.

@@ -664,3 +664,13 @@ func FuzzPublish(f *testing.F) {
 		}
 	})
 }
+
+func TestBucketRefusesRollupOfAllKeys(t *testing.T) {
+	f := &fixture{t: t, shard: newTestShard(t), now: time.Unix(1_800_000_000, 0)}
+	f.Ingester = NewIngester(f.shard.w, f, Config{})
+	f.shard.create(orders, shard.Config{History: 1})
+	f.SetPart(partOf(orders))
+	f.publish("a", "Nats-Rollup: ALL")
+	f.publish("b", "Nats-Rollup: sub")
+	f.wantReplies(refusal(500, 10111, "a replicated bucket cannot roll up all keys; purge each key, or delete the bucket"), ack(1))
+}

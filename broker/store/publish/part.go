@@ -92,9 +92,8 @@ type part struct {
 	waiting      []*request
 	waitingBytes int
 	fastBatches  int
-	rolledUp     geo.Offset // of the last rollup of all subjects, which a Tail ignores until it is applied
-	lastTime     int64      // of the last entry
-	lastSample   time.Time  // when the last request arrived whose latency is measured
+	lastTime     int64     // of the last entry
+	lastSample   time.Time // when the last request arrived whose latency is measured
 }
 
 // entryTime returns the time of the next entry. A reader that resumes after the time of its last message would skip others with
