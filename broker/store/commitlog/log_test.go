@@ -517,3 +517,19 @@ func TestSequentialReadReturnsStoredChunks(t *testing.T) {
 		}
 	}
 }
+
+// The next Sync would otherwise append the tail to that segment, and keep it.
+func TestErasureRemovesNewestSegmentIfItIsWhollyTrimmed(t *testing.T) {
+	o := newSmall(t, Config{Raw: true})
+	entries := o.newEntries(4)
+	entries[1].Body = []byte("secret")
+	o.append(entries[:2])
+	must(t, o.checkpoint())
+	o.append(entries[2:])
+	o.trim(3)
+	_, err := o.rewriteAll(true)
+	must(t, errors.Join(err, o.checkpoint(), o.check()))
+	if o.diskContains("secret") {
+		t.Error("the trimmed entry is still on the disk")
+	}
+}

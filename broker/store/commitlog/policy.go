@@ -32,6 +32,9 @@ func (l *Log) Rewrite(erase bool) (done bool, err error) {
 			return false, l.wrap("write", err)
 		}
 	}
+	if erase { // Sync might append to a wholly trimmed segment before it removes those
+		l.retire(l.replaceSegments(nil))
+	}
 	if stale {
 		l.recount()
 	}
