@@ -74,6 +74,9 @@ type Config struct {
 	// MaxAge, if not nil, returns the age at which the entries of a log with one copy expire, or 0 for never. The limit that is stored
 	// with the log may be outdated after a start.
 	MaxAge func(id geo.CommitLog, stored time.Duration) time.Duration
+	// PermitTrim, if not nil, returns the first offset that retention must keep, given that a log's limits would remove the entries before
+	// about due. It is called several times a second while they are exceeded, and must not block.
+	PermitTrim func(id geo.CommitLog, due geo.Offset) geo.Offset
 	// TailLost, if not nil, is called before a server starts if a log with a single copy has lost its newest entries. It must
 	// durably record that the log needs recovery. An error prevents the start.
 	TailLost func(geo.CommitLog) error

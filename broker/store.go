@@ -19,7 +19,8 @@ func storeConfig(b *Broker) logstore.Config {
 		Name: b.cfg.Name, Cluster: b.cfg.Cluster, Data: b.cfg.Data, System: b.systemWire,
 		App:       b.publishAccess(),
 		Publish:   publish.Config{Domain: b.cfg.Cluster, OwnInbox: jsapi.InboxPrefix},
-		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, MaxAge: b.cfg.MaxAge, Log: b.cfg.Log,
+		Producers: producers{b}, TailLost: b.cfg.TailLost, Memory: b.cfg.Memory, Lazy: b.cfg.Lazy, Compressed: b.cfg.Compressed, Log: b.cfg.Log,
+		MaxAge: b.cfg.MaxAge, PermitTrim: b.cfg.PermitTrim,
 	}
 	if b.roster != nil {
 		cfg.Roster = b.roster

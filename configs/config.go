@@ -168,7 +168,7 @@ type Broker struct {
 	Routes []string
 	// Brokers is how many brokers the region's cluster has.
 	Brokers int
-	// Nodes lists the nodes of a master-slave region, preferred master first; see ModeAsync. It is empty if the region
+	// Nodes lists the nodes of a master-slave region, preferred master first; see ModeAsync and ModeSync. It is empty if the region
 	// is one cluster.
 	Nodes []string
 	// Witness optionally names a node of another region that votes in master elections.
@@ -374,6 +374,8 @@ type Retention struct {
 	MaxAge     time.Duration
 	MaxBytes   Bytes
 	MaxEntries int64
+	// Hard applies the limits even to messages that a group or a region still needs.
+	Hard bool
 }
 
 // Mode selects how a region's brokers store an entry before acknowledging it.
@@ -387,7 +389,7 @@ const (
 	// ModeAsync stores it on the master of Broker.Nodes. Slaves replicate asynchronously and elect a new master if it
 	// fails.
 	ModeAsync Mode = "async"
-	// ModeSync stores it on a Raft quorum of 3 or 5 brokers.
+	// ModeSync stores it on a Raft quorum of 3 or 5 brokers, or on the master and the only slave of Broker.Nodes.
 	ModeSync Mode = "sync"
 )
 

@@ -37,7 +37,7 @@ func (c *Config) delayedLog(log *Log) Log {
 	delayed := Log{
 		Name: log.Name.DelayedLog(), Topics: []geo.Topic{schedule.Topic(log.Name)}, Regions: log.Regions, Mode: log.Mode, Copies: log.Copies,
 		Flush: log.Flush, ConfirmsSynced: log.ConfirmsSynced, Confirm: log.Confirm,
-		DedupeWindow: log.EffectiveDedupeWindow(), Queues: 1, Retention: Retention{MaxAge: log.Later + delayedRetention},
+		DedupeWindow: log.EffectiveDedupeWindow(), Queues: 1, Retention: Retention{MaxAge: log.Later + delayedRetention, Hard: log.Retention.Hard},
 	}
 	if log.Retention.MaxAge > 0 {
 		delayed.Retention.MaxAge = log.Later + log.Retention.MaxAge

@@ -107,8 +107,8 @@ func (b *Broker) fields() section {
 	return section{
 		{"routes", textsOf(&b.Routes), "none", "Cluster addresses of other brokers in this region."},
 		{"brokers", integerOf(&b.Brokers), "", "How many brokers the region has: one, or 3 to 64."},
-		{"nodes", textsOf(&b.Nodes), "none", "For mode async: the region's nodes, the preferred master first; the same list on each."},
-		{"witness", witnessName{textOf(&b.Witness)}, "none", "For mode async: a node of another region that votes when the nodes elect their master."},
+		{"nodes", textsOf(&b.Nodes), "none", "For a master and slaves: the region's nodes, the preferred master first; the same list on each."},
+		{"witness", witnessName{textOf(&b.Witness)}, "none", "For a master and slaves: a node of another region that votes when the nodes elect their master."},
 		{"no_advertise", optionalFlagOf(&b.NoAdvertise), "false", "Whether a cluster hides its brokers' addresses from clients; required behind a gateway that passes TLS through."},
 		{"max_payload", sizeOf(&b.MaxPayload), "", "The largest message, 64KiB to 8MiB."},
 		{"max_store", sizeOf(&b.MaxStore), "", "Limit on the size of the broker's messages before compression; 0 is unlimited."},
@@ -170,8 +170,8 @@ func (l *Log) fields() section {
 		{"topics", textsOf(&l.Topics), "required", "Subjects that the log stores, such as orders.>; no two logs may overlap."},
 		{"aliases", aliasesOf(&l.Aliases), "none", "Additional stream names of the log, for applications that choose their own. Each is a name, or {name: NAME, topics: [...]} for some of the log's topics."},
 		{"regions", textsOf(&l.Regions), "all regions", "The regions that hold the log. Others receive none of it, regardless of their configuration."},
-		{"mode", enumOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers."},
-		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
+		{"mode", enumOf(&l.Mode), "async with broker.nodes, sync with 3 brokers or more, otherwise single", "single: one broker stores a message; multi-master: the same, with queues spread across brokers; async: a master with asynchronous slaves; sync: a quorum of 3 or 5 brokers, or a master and its only slave (double write)."},
+		{"copies", integerOf(&l.Copies), "5 with 5 brokers or more, otherwise 3", "For mode sync in a cluster: the replication factor, 3 or 5. With more brokers than that, each holds some of the queues."},
 		{"flush", logFlush{l}, string(FlushSync), "async: acknowledge up to 200 ms before the fsync; sync: after it. A log with several copies in a cluster always syncs."},
 		{"retention", l.Retention.fields(), "", ""},
 		{"dedupe_window", positiveSpanOf(&l.DedupeWindow), "2m, or retention.max_age if less", "How long message ids are remembered, 100ms to 24h. If it is set below 10m, groups also skip copies from other regions only within it."},
@@ -180,7 +180,7 @@ func (l *Log) fields() section {
 		{"broadcast", optionalFlagOf(&l.Broadcast), "false", "Whether core NATS subscribers receive the new messages of all regions, at most once. Messages older than 5s are skipped."},
 		{"compress", negatedFlagOf(&l.Uncompressed), "true", "Whether this region compresses the log on disk. A change applies to new data."},
 		{"hold_orphans", optionalFlagOf(&l.HoldOrphans), "false", "Whether orphaned messages wait in the ledger for an operator, instead of being republished automatically."},
-		{"slave_reads", flagOf(&l.SlaveReads), "", "For mode async: whether clients may also read the log from slaves, which lag slightly."},
+		{"slave_reads", flagOf(&l.SlaveReads), "", "For a master and slaves: whether clients may also read the log from slaves, which lag slightly."},
 		{"confirm", l.Confirm.fields(), "", ""},
 		{"max_unreplicated", l.MaxUnreplicated.fields(), "", ""},
 		{"queues", integerOf(&l.Queues), "1", "Queues (partitions) per region, 64 at most; messages with the same key stay in order."},
@@ -208,5 +208,6 @@ func (r *Retention) fields() section {
 		{"max_age", spanOf(&r.MaxAge), unlimited, "Age at which messages are removed, such as 7d; 1s at least."},
 		{"max_bytes", sizeOf(&r.MaxBytes), unlimited, "Maximum size of each CommitLog of the log, before compression."},
 		{"max_entries", integerOf(&r.MaxEntries), unlimited, "Maximum number of messages in each CommitLog of the log."},
+		{"hard", optionalFlagOf(&r.Hard), "false", "Whether the limits also remove open dead letters, and messages that a group has not processed or a region has not replicated."},
 	}
 }

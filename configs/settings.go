@@ -46,6 +46,7 @@ var agreed = map[string]agreement{
 	"logs[].retention.max_age":        {free: true},
 	"logs[].retention.max_bytes":      {free: true},
 	"logs[].retention.max_entries":    {free: true},
+	"logs[].retention.hard":           {free: true},
 	"broker.brokers":                  {regional: true},
 	"broker.nodes":                    {regional: true},
 	"broker.witness":                  {regional: true},

@@ -11,6 +11,8 @@ type LastHeartbeat struct {
 	Last Offset `json:"last"`
 	// Unheard estimates, from the origin's rate, how many entries it accepted before the next heartbeat was due.
 	Unheard uint64 `json:"unheard"`
+	// Queried is a later last offset that a query has found, or 0. Unheard includes the entries up to it.
+	Queried Offset `json:"queried,omitempty"`
 	// Window is the time from the receiver's newest entry, or from the heartbeat if it was caught up, until the next
 	// heartbeat was due. It is 0 if unknown.
 	Window time.Duration `json:"window"`

@@ -103,6 +103,7 @@ func (s *LinkStatus) LastHeartbeat() *geo.LastHeartbeat {
 	heard := s.Heard
 	if known := max(heard.Last, s.Applied); s.End > known {
 		heard.Unheard += uint64(s.End - known)
+		heard.Queried = s.End
 		heard.Window = 0
 	}
 	return &heard

@@ -102,6 +102,7 @@ func nodeWithAllMetrics(t *testing.T) string {
 		st.Links[0].Path = &api.Path{Congestion: "bbr", MTU: 1400}
 		st.Certificates = []api.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: noon}}
 		st.Unlisted = []api.Unlisted{{Region: "eu-west", Node: "eu-west-1"}}
+		st.Holds = []api.RetentionHold{{Region: "eu-west", Log: "ORDERS@eu-west", By: api.WaitsForGroup, Name: "billing"}}
 		st.Disks = []api.Disk{{Region: "eu-west", Node: "eu-west-1", State: api.DiskOK, Free: 1, Total: 2}}
 	}
 	return d.url("eu-west")

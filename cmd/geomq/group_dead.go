@@ -268,7 +268,9 @@ type letterPage struct {
 }
 
 func deadLetters(ctx context.Context, d *deployment, group string, filter api.LetterFilter) (letterPage, error) {
-	letters, err := queryAny(ctx, d, func(n *apiclient.Client) ([]api.DeadLetter, error) { return n.DeadLetters(ctx, group, deadPage) })
+	letters, err := queryAny(ctx, d, func(n *apiclient.Client) ([]api.DeadLetter, error) {
+		return n.MatchingDeadLetters(ctx, group, filter, deadPage)
+	})
 	return letterPage{letters: letters, filter: filter}, err
 }
 

@@ -31,6 +31,10 @@ func (r *fakeRegion) DeadLetters(_ context.Context, name string, limit int) ([]a
 	switch name {
 	case "FLOODED":
 		return slices.Repeat([]api.DeadLetter{letter}, limit), nil
+	case "BURIED":
+		all := slices.Repeat([]api.DeadLetter{letter}, 2*deadPage)
+		all[0].Subject = "orders.old"
+		return all[max(0, len(all)-limit):], nil
 	case "HEALTHY":
 		return nil, nil
 	}
@@ -78,6 +82,9 @@ func TestDeadLettersBySubject(t *testing.T) {
 	d := newDeployment(t, 5)
 	contains(t, runAgainst(t, d, "group", "dead-letters", "ls", "BILLING", "--subject", "orders.>").out, "ORDERS-DLQ@eu-west/4")
 	contains(t, runAgainst(t, d, "group", "dead-letters", "ls", "BILLING", "--subject", "bills.>").out, "no dead letters")
+	if r := runAgainst(t, d, "group", "dead-letters", "ls", "BURIED", "--subject", "orders.old"); r.code != exitOK || !strings.Contains(r.out, "orders.old") {
+		t.Errorf("a letter before the newest %d: exit code %d: %s%s", deadPage, r.code, r.out, r.err)
+	}
 }
 
 func TestGroupResetPositions(t *testing.T) {

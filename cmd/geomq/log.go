@@ -53,7 +53,8 @@ are hidden while they are healthy, except with --json.`,
 		},
 	}), newLogShow(a))
 	log.AddCommand(newDelete(a), newPurge(a), newRetire(a), newRemoveLog(a))
-	log.AddCommand(newRepair(a), newAdmit(a), newAcceptLoss(a), newQueues(a), newRebalance(a), newMigrate(a), newMapping(a))
+	log.AddCommand(newRepair(a), newAdmit(a), newQueues(a), newRebalance(a), newMigrate(a), newMapping(a))
+	log.AddCommand(newLosses(a), newAcceptLoss(a), newReplay(a), newRelease(a), newAwaitErasure(a))
 	return log
 }
 

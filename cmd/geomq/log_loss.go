@@ -17,9 +17,8 @@ func newAcceptLoss(a *app) *cobra.Command {
 		Short: "Clear the reports that acknowledged messages may have been lost",
 		Long: `After a power failure, a new disk, a restore or the failure of a master, a
 region may lack messages that it had acknowledged. geomq status fails until you
-accept that. accept-loss lists the reports with what is known about each loss,
-and clears them in all regions. It changes no message, and a later loss is
-reported again.` + operationHelp,
+accept that. accept-loss clears the reports of geomq log losses in all regions.
+It changes no message, and a later loss is reported again.` + operationHelp,
 		Example: `  geomq log accept-loss --dry-run
   geomq log accept-loss --region us-east --reason "the producers have resent them"`,
 		Args: arguments(),

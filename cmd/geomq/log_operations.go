@@ -15,6 +15,7 @@ func newPurge(a *app) *cobra.Command {
 	var f operationFlags
 	var before, keep uint64
 	var subject string
+	var wait waitFlag
 	cmd := &cobra.Command{
 		Use:   "purge LOG",
 		Short: "Delete the oldest messages of a log, or those of a subject, in every region",
@@ -25,14 +26,14 @@ and former queues of the log in us-east, and ORDERS means those of all regions.
 The deletion is recorded first, so that it is not mistaken for data loss.
 Regions that are down or removed are listed as outstanding, and apply it when
 they return. Messages published after the command are kept. If such a region
-cannot compare clocks then, this assumes that they differ by less than a second.` + operationHelp,
+cannot compare clocks then, this assumes that they differ by less than a second.` + erasureHelp + operationHelp,
 		Example: `  geomq log purge ORDERS@us-east --before 120000 --dry-run
   geomq log purge ORDERS@us-east --keep 1000000 --yes
-  geomq log purge ORDERS --subject 'orders.*.4711' --reason "erasure request 12"`,
+  geomq log purge ORDERS --subject 'orders.*.4711' --wait --reason "erasure request 12"`,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if log, err := geo.ParseLogName(args[0]); err == nil && subject != "" {
-				return a.purgeEverywhere(cmd.Context(), &f, api.PurgeRequest{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log)
+				return a.purgeEverywhere(cmd.Context(), &f, api.PurgeRequest{Subject: subject, Reason: f.reason, AcceptLoss: f.acceptLoss()}, log, wait)
 			}
 			log, err := parseCommitLogArg(args[0])
 			if err != nil {
@@ -42,10 +43,11 @@ cannot compare clocks then, this assumes that they differ by less than a second.
 			if cmd.Flags().Changed("keep") {
 				op.Keep = &keep
 			}
-			return a.runOperation(cmd, &f, op)
+			return a.runOperation(cmd, &f, wait.after(log.Log, op)...)
 		},
 	}
 	f.flags(cmd)
+	wait.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
 	cmd.Flags().Uint64Var(&before, "before", 0, "delete the messages before `OFFSET`")
@@ -56,7 +58,7 @@ cannot compare clocks then, this assumes that they differ by less than a second.
 }
 
 // purgeEverywhere applies a purge to every origin of log.
-func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op api.PurgeRequest, log geo.LogName) error {
+func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op api.PurgeRequest, log geo.LogName, wait waitFlag) error {
 	d, err := a.find(ctx, f.connectionFlags)
 	if err != nil {
 		return err
@@ -73,12 +75,13 @@ func (a *app) purgeEverywhere(ctx context.Context, f *operationFlags, op api.Pur
 	if len(ops) == 0 {
 		return noSuchLog(&st, log)
 	}
-	_, err = a.execute(ctx, d, f, ops...)
+	_, err = a.execute(ctx, d, f, wait.after(log, ops...)...)
 	return err
 }
 
 func newDelete(a *app) *cobra.Command {
 	var f operationFlags
+	var wait waitFlag
 	var missing bool
 	cmd := &cobra.Command{
 		Use:   "delete LOG OFFSETS",
@@ -90,7 +93,7 @@ first, so that the rest of the log can still be verified.
 
 It also records the loss of missing or corrupt messages that cannot be repaired,
 so that their readers continue. That requires --accept-loss damage. With
---missing, it deletes no other message.` + operationHelp,
+--missing, it deletes no other message.` + erasureHelp + operationHelp,
 		Example: `  geomq log delete ORDERS@us-east 4711 --reason "erasure request 12"
   geomq log delete ORDERS@us-east 17,20-25 --dry-run --json`,
 		Args: arguments("LOG", "OFFSETS"),
@@ -104,10 +107,11 @@ so that their readers continue. That requires --accept-loss damage. With
 				return &usageError{err}
 			}
 			op := api.DeleteRequest{Log: log.Stream(), Offsets: ranges, Missing: missing, Reason: f.reason, AcceptLoss: f.acceptLoss()}
-			return a.runOperation(cmd, &f, op)
+			return a.runOperation(cmd, &f, wait.after(log.Log, op)...)
 		},
 	}
 	f.flags(cmd)
+	wait.flags(cmd)
 	f.reasonFlag(cmd)
 	f.acceptLossFlag(cmd)
 	cmd.Flags().BoolVar(&missing, "missing", false, "delete only the messages that can be neither read nor repaired")

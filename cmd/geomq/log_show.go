@@ -263,5 +263,8 @@ func retentionText(r api.Retention) string {
 	if r.MaxEntries > 0 {
 		limits = append(limits, term.Count(uint64(r.MaxEntries))+" entries")
 	}
+	if r.Hard && len(limits) > 0 {
+		limits = append(limits, "hard")
+	}
 	return strings.Join(limits, ", ")
 }

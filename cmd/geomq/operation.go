@@ -66,16 +66,18 @@ func asDryRun(op api.Operation) api.Operation {
 	return plan.Interface().(api.Operation)
 }
 
-// runOperation validates a single operation and then executes it.
-func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, op api.Operation) error {
-	if _, err := op.In(); err != nil {
-		return &usageError{err}
+// runOperation validates operations and then executes them.
+func (a *app) runOperation(cmd *cobra.Command, f *operationFlags, ops ...api.Operation) error {
+	for _, op := range ops {
+		if _, err := op.In(); err != nil {
+			return &usageError{err}
+		}
 	}
 	d, err := a.find(cmd.Context(), f.connectionFlags)
 	if err != nil {
 		return err
 	}
-	_, err = a.execute(cmd.Context(), d, f, op)
+	_, err = a.execute(cmd.Context(), d, f, ops...)
 	return err
 }
 
@@ -229,6 +231,9 @@ func outcomeLines(out term.Output, o *api.Outcome) []string {
 	lines = append(lines, consequenceLines(consequences)...)
 	if o.Text != "" {
 		lines = append(lines, term.Clean(o.Text))
+	}
+	if o.Replayed != nil {
+		lines = append(lines, replayLines(o.Replayed)...)
 	}
 	if len(o.Undo) > 0 {
 		lines = append(lines, "Undo: "+term.Clean(strings.Join(o.Undo, "; ")))

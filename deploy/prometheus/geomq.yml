@@ -137,8 +137,16 @@ groups:
         keep_firing_for: 5m
         labels: {severity: page}
         annotations:
-          summary: "Acknowledged messages may have been lost; see geomq log accept-loss --dry-run"
+          summary: "Acknowledged messages may have been lost; see geomq log losses"
           runbook: docs/on-call.md#messages-may-have-been-lost
+      - alert: GeomqRetentionHeld
+        expr: sum by (holder, name) (geomq_retention_held_entries) > 0
+        for: 1h
+        keep_firing_for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Retention waits for {{ $labels.holder }} {{ $labels.name }}; geomq status names the command that releases it"
+          runbook: docs/on-call.md#retention-is-held
       - alert: GeomqDamage
         expr: >
           max by (log, queue, origin, region) (

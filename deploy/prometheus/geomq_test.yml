@@ -327,6 +327,18 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: ga2}
             exp_annotations: {summary: The gateway ga2 has no broker that accepts clients, runbook: "docs/on-call.md#a-gateway-is-down"}
+  - name: an abandoned group holds a log until it is deleted
+    interval: 1m
+    input_series:
+      - {series: 'geomq_retention_held_entries{holder="group",name="billing",stream="A@us-east",instance="a"}', values: 10+10x70 stale}
+    alert_rule_test:
+      - {eval_time: 50m, alertname: GeomqRetentionHeld}
+      - eval_time: 65m
+        alertname: GeomqRetentionHeld
+        exp_alerts:
+          - exp_labels: {severity: ticket, holder: group, name: billing}
+            exp_annotations: {summary: Retention waits for group billing; geomq status names the command that releases it, runbook: "docs/on-call.md#retention-is-held"}
+      - {eval_time: 85m, alertname: GeomqRetentionHeld}
   - name: two nodes report a possible loss, one restarts, and an operator accepts it
     interval: 1m
     input_series:
@@ -338,5 +350,5 @@ tests:
         alertname: GeomqPossibleLoss
         exp_alerts:
           - exp_labels: {severity: page}
-            exp_annotations: {summary: Acknowledged messages may have been lost; see geomq log accept-loss --dry-run, runbook: "docs/on-call.md#messages-may-have-been-lost"}
+            exp_annotations: {summary: Acknowledged messages may have been lost; see geomq log losses, runbook: "docs/on-call.md#messages-may-have-been-lost"}
       - {eval_time: 40m, alertname: GeomqPossibleLoss}

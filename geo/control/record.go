@@ -56,6 +56,7 @@ const (
 	LossAccepted       Kind = "loss.accepted"    // an operator accepted a possible loss, or data loss in an operation
 	LedgerAdded        Kind = "ledger.added"     // entries were orphaned
 	DiskState          Kind = "disk.state"       // a node's disk has crossed a threshold
+	RetentionHeld      Kind = "retention.held"   // retention waits after a restore, or an operator has released it
 	FileRepaired       Kind = "file.repaired"    // a damaged file, other than one with a log's entries, was repaired
 	EngineFailing      Kind = "engine.failing"   // a broker was restarted, or one of its shards was opened again
 	GroupDefined       Kind = "group.defined"    // a consumer group's definition; Payload is a group.Definition
@@ -83,11 +84,13 @@ const (
 	PurgeRequested   Kind = "purge.requested"  // a deletion from a log whose origin was unavailable
 	PurgeApplied     Kind = "purge.applied"    // a region has applied it
 	PurgeRecorded    Kind = "purge.recorded"   // the selection and time of a purge, which also covers orphaned entries
+	LogRepublished   Kind = "log.republished"  // the former offsets of messages that were published again; Payload is a Republished
 	StreamDeclared   Kind = "stream.declared"  // the settings with which an application declared a virtual stream
 	CopyWindow       Kind = "copies.window"    // the time within which a region takes equal messages of a log for copies
 	SequenceSegment  Kind = "sequence.segment" // a range of a region's sequence numbers for a log
 	OffsetsCommitted Kind = "rocketmq.offsets" // the offsets of a RocketMQ pull consumer, or the retry counts of a node
 	ReplicaEnds      Kind = "replica.ends"     // the last offsets of a log's replicas, or of its unreachable origin
+	DiskRoom         Kind = "disk.room"        // the bytes that a node can store before its replicas stop
 	GroupSurvey      Kind = "groups.survey"    // starts the expiry of deleted groups; Payload is a group.Survey
 	GroupReport      Kind = "groups.report"    // a region's answer; Payload is a group.Report
 	GroupHorizon     Kind = "groups.horizon"   // the result; Payload is a group.Horizon
@@ -97,7 +100,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		LossAccepted, NodeStarted, NodeStopped, NodeDuplicate, NodeCertificate, NodeConfiguration, PeerRejected, LogOpening, LogOpened, LogEpoch, LogFenced, LogQueues, LogMigrated, LogUnreplicated, LogConfirmation, LogAdmitted, LogDeleted, LogDamaged, LogRepaired, DelayedStalled,
-		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, FileRepaired, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
+		LinkHalted, LinkStreaming, LinkHolder, LinkPaused, LinkSet, GapAccepted, LedgerAdded, DiskState, RetentionHeld, FileRepaired, EngineFailing, RegionState, RegionChanged, RegionOperation, GroupDefined, GroupRepeats,
 		DoubleWrite, GroupAdopted, GroupTwice, GroupExpired, GroupSkipped, GroupStuck, BackupCompleted, AlertSent, ClientStreams, ClientStreamsLost, BucketDefined, OperationRequested,
 	}
 }
@@ -127,6 +130,8 @@ type Record struct {
 	Text string `json:"text"`
 	// Payload is machine-readable data that depends on the Kind.
 	Payload Payload `json:"payload,omitempty"`
+	// Gap is set in a LogEpoch event, whose Payload earlier releases compare with PossibleLoss.
+	Gap Payload `json:"gap,omitempty"`
 	// First is where the record was first written. It is stored only in a record that was rewritten or copied.
 	First Source `json:"first,omitzero"`
 }

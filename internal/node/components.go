@@ -25,6 +25,7 @@ import (
 	"geomq/internal/node/operations/logadmin"
 	"geomq/internal/node/operations/losses"
 	"geomq/internal/node/operations/migrate"
+	"geomq/internal/node/operations/retention"
 	"geomq/internal/node/operations/status"
 	"geomq/internal/node/replication"
 	"geomq/internal/node/replication/confirmations"
@@ -74,7 +75,9 @@ type components struct {
 	leafs         *status.LeafMonitor
 	alerts        *alerts.Watcher
 	losses        *losses.Tracker
+	retention     *retention.Service
 	logAdmin      *logadmin.Service
+	eraser        *logadmin.Eraser
 	retired       *logadmin.RetiredLogs
 	migration     *migrate.Migrator
 }
@@ -136,15 +139,19 @@ func (n *Node) newReplicas(tuning *replication.Tuning) *replication.Manager {
 	c := n.components
 	return replication.New(replication.Deps{
 		Shared: &n.shared, Workers: n.workers, ScrubLimiter: n.scrubLimiter, Tuning: tuning, Local: c.logAdmin,
-		Master: c.master,
+		Master: c.master, Retention: c.retention,
 	})
+}
+
+func (n *Node) newRetention() *retention.Service {
+	return retention.New(retention.Deps{Shared: &n.shared, Regions: n.components.failover})
 }
 
 func (n *Node) newLogAdmin() *logadmin.Service {
 	return logadmin.New(logadmin.Deps{
 		Shared: &n.shared, Workers: n.workers, Queues: n.components.queues, Node: entryNode{n.planner},
 		Regions: n.components.failover, Pending: &n.metadata.pendingPurges,
-		ControlLogs: controllog.Copies{Shared: &n.shared}, Delayed: delayed.Outcomes{},
+		ControlLogs: controllog.Copies{Shared: &n.shared}, Delayed: delayed.Outcomes{}, DeadLetters: deadletters.Originals{},
 	})
 }
 
@@ -182,7 +189,7 @@ func (n *Node) newDelayed() *delayed.Scheduler {
 	c := n.components
 	return delayed.New(delayed.Deps{
 		Shared: &n.shared, Regions: c.failover, DeadLetters: c.groups.Dead, Confirmations: c.confirmations, Queues: n.workers,
-		CopyWindows: &c.groups.CopyWindows,
+		CopyWindows: &c.groups.CopyWindows, Retention: c.retention,
 	})
 }
 

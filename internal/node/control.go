@@ -60,8 +60,11 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 			d.shared.Log.Error("skipping an invalid record of a purge", "from", d.region, "error", err)
 		}
 		return false
-	case control.PurgeRecorded: // read from the stored log when it is needed
+	case control.PurgeRecorded:
+		d.components.eraser.Read(r)
 		return false
+	case control.LogDeleted:
+		d.components.eraser.Read(r)
 	case control.StreamDeclared:
 		if err := d.metadata.declarations.Read(r); err != nil {
 			d.shared.Log.Error("skipping an invalid declaration of a stream", "from", d.region, "error", err)
@@ -74,6 +77,14 @@ func (d dispatcher) onRead(ctx context.Context, r control.Record) (isEvent bool)
 		return false
 	case control.ReplicaEnds:
 		return false
+	case control.LogRepublished:
+		d.components.losses.Read(r)
+		return false
+	case control.DiskRoom:
+		d.components.retention.Read(r)
+		return false
+	case control.RetentionHeld:
+		d.components.retention.Read(r)
 	case control.SequenceSegment:
 		d.metadata.sequences.Read(r)
 		return false

@@ -62,7 +62,7 @@ func forEachRegionKind(t *testing.T, adjust func(*configs.Config), test func(t *
 }
 
 func TestSlowRetentionLossIsReportedUntilAccepted(t *testing.T) {
-	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 100 }, func(t *testing.T, w *deployment, at, remote geo.Region) {
+	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention = configs.Retention{MaxEntries: 100, Hard: true} }, func(t *testing.T, w *deployment, at, remote geo.Region) {
 		for name, topic := range map[string]geo.Topic{"IDLE": "orders.>", "FILTERED": "orders.created.*", "UNRELATED": "orders.paid.*", "REMOTE": "orders.>"} {
 			w.startGroup(at, api.CreateGroupRequest{Name: name, Topic: topic})
 		}
@@ -107,7 +107,7 @@ func TestSlowRetentionLossExcludesDeletionsAndSurvivesRestarts(t *testing.T) {
 	w.nextMessage(w.client("us-east"), "ORDERS@us-east", "ALL") // expires in flight
 	w.awaitGroupPart("us-east", "ALL", func(p api.GroupPart) bool { return p.Floor == 25 })
 	for range 2 {
-		w.restart(func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 10 }, "us-east")
+		w.restart(func(c *configs.Config) { c.Logs[0].Retention = configs.Retention{MaxEntries: 10, Hard: true} }, "us-east")
 		w.awaitExpired("us-east", "ALL", 60)
 		w.awaitGroupPart("us-east", "FILTERED", func(p api.GroupPart) bool { return p.Expired > 0 })
 	}
@@ -257,7 +257,7 @@ func TestSlowStuckGroupIsReported(t *testing.T) {
 
 // The log turns over several times between two checks, so offsets alone cannot tell the groups apart.
 func TestSlowRetentionLossDistinguishesFastAndSlowMembers(t *testing.T) {
-	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention.MaxEntries = 50 }, func(t *testing.T, w *deployment, at, _ geo.Region) {
+	forEachRegionKind(t, func(c *configs.Config) { c.Logs[0].Retention = configs.Retention{MaxEntries: 50, Hard: true} }, func(t *testing.T, w *deployment, at, _ geo.Region) {
 		js, consumers := w.client(at), map[string]jetstream.Consumer{}
 		for _, name := range []string{"FAST", "SLOW"} {
 			w.startGroup(at, api.CreateGroupRequest{Name: name, Topic: "orders.>"})

@@ -18,7 +18,7 @@ var infrastructure = strings.Fields(`
 	availability/failover availability/master availability/placement
 	messaging/broadcast messaging/delayed/machine messaging/queues messaging/rocketmq
 	messaging/rocketmq/remoting messaging/sequences
-	operations/alerts operations/export operations/migrate`)
+	operations/alerts operations/export operations/migrate operations/retention`)
 
 func TestEveryFeatureIsRegistered(t *testing.T) {
 	matrix, err := os.ReadFile("service/lifecycle/doc.go")

@@ -43,6 +43,23 @@ func (n *Node) maxAge(id geo.CommitLog, stored time.Duration) time.Duration {
 	return geo.HigherLimit(stored, log.Retention.MaxAge)
 }
 
+// permitTrim implements broker.Config.PermitTrim.
+func (c *components) permitTrim(id geo.CommitLog, due geo.Offset) geo.Offset {
+	if !c.ready.Load() {
+		return 0
+	}
+	return c.retention.Permit(id, due)
+}
+
+// watchRetention decides how far the log may be trimmed, until ctx is cancelled. A slave follows its master instead.
+func (w *worker) watchRetention(ctx context.Context) {
+	if w.ID.Compacted() || (w.IsOwn() && !w.IsOrigin()) {
+		return
+	}
+	c := w.components
+	c.retention.Watch(ctx, w.Log, c.groups, c.commits, c.replicas.NewReplicaNeeds())
+}
+
 // keep returns what protects the log from this node's file, or nil if no other file applies to it.
 func (w *worker) keep(log *configs.Log) *logdef.Keep {
 	if w.shared.Role.Alone() || w.ID.Control() || log.Home != "" {

@@ -69,7 +69,7 @@ func TestLostDiskFailsStatusUntilAccepted(t *testing.T) {
 	w.wipe("us-east")
 	w.startAndAwaitReady("us-east")
 	const report = "us-east may have lost acknowledged messages of ORDERS@us-east, any unreplicated log or stream on its previous disks; " +
-		"for the details, and to accept that: geomq log accept-loss --region us-east"
+		"see geomq log losses, and to accept that: geomq log accept-loss --region us-east"
 	w.awaitLoss(report, "us-east", "eu-west")
 
 	// The report survives a restart, and is visible while its region is down.

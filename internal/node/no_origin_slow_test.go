@@ -17,13 +17,16 @@ import (
 )
 
 // newMixedDeployment starts us-east with several nodes, and eu-west and tokyo with one each.
-func newMixedDeployment(t *testing.T, brokers int) (w *deployment, usEast []geo.Region, writer func() geo.Region) {
+func newMixedDeployment(t *testing.T, brokers int, changes ...func(*configs.Config)) (w *deployment, usEast []geo.Region, writer func() geo.Region) {
 	cfgs := testkit.Configs(t, lab.Topology{Regions: []geo.Region{"eu-west", "tokyo", "us-east"}, BrokersIn: map[geo.Region]int{"us-east": brokers}})
 	for i := range brokers {
 		usEast = append(usEast, geo.Region(lab.NodeName("us-east", i)))
 	}
 	w = deploy(t, append([]geo.Region{"eu-west", "tokyo"}, usEast...), cfgs, func(c *configs.Config) {
 		c.Failover.HomeAfter = heartbeat
+		for _, change := range changes {
+			change(c)
+		}
 	})
 	writer = func() geo.Region {
 		if brokers > 2 {

@@ -23,6 +23,7 @@ import (
 	"geomq/internal/node/messaging/broadcast"
 	"geomq/internal/node/messaging/rocketmq"
 	"geomq/internal/node/messaging/view"
+	"geomq/internal/node/operations/logadmin"
 	"geomq/internal/node/operations/losses"
 	"geomq/internal/node/operations/migrate"
 	"geomq/internal/node/operations/status"
@@ -123,6 +124,7 @@ func (n *Node) openStore(ctx context.Context) (blocked []geo.Topic, err error) {
 	cfg.Compressed = n.shared.Configured.Compressed
 	cfg.Stalled = func() bool { return n.shared.Stall.Reason() != "" }
 	cfg.MaxAge = n.maxAge
+	cfg.PermitTrim = n.components.permitTrim
 	cfg.TailLost = n.shared.DataDir.MarkTailLost
 	cfg.Conversion = n.conversion()
 	cfg.PublishLatency = n.latency.Observer
@@ -202,11 +204,13 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	c.clientStreams = status.NewClientStreams(&n.shared)
 	c.leafs = status.NewLeafMonitor(&n.shared)
 	c.alerts = n.newAlerts()
-	c.losses = losses.New(&n.shared)
 	c.failover = n.newFailover()
+	c.retention = n.newRetention()
 	c.queues = n.newQueues()
 	c.logAdmin = n.newLogAdmin()
 	c.groups = n.newGroups()
+	c.logAdmin.Groups = c.groups // which writes dead letters through it
+	c.losses = losses.New(&n.shared, c.groups)
 	c.delayed = n.newDelayed()
 	c.buckets = n.newBuckets()
 	tuning := replication.NewTuning(replication.TuningDeps{Shared: &n.shared, Decisions: &n.metadata.decisions})
@@ -215,6 +219,7 @@ func (n *Node) openComponents(ctx context.Context, blocked []geo.Topic) (err err
 	c.replicas = n.newReplicas(tuning)
 	c.retired = n.newRetired(blocked)
 	c.views = view.New(view.Deps{Shared: &n.shared, NewLog: n.planner.newLog})
+	c.eraser = logadmin.NewEraser(c.logAdmin, c.views, c.losses, c.status)
 	c.migration = migrate.New(migrate.Deps{Shared: &n.shared, Node: migrationNode{n.workers, n.planner}})
 	c.broadcast = broadcast.New(&n.shared)
 	n.closeCycles()

@@ -35,6 +35,7 @@ func (s *statusExtension) show(to *api.Status, held []cluster.Held) {
 	to.Retired = s.components.retired.Show(held)
 	to.Witnesses = s.components.failover.Witnesses()
 	to.Findings = s.findings()
+	to.Holds = s.components.retention.Holds()
 	to.LossAccepted = s.metadata.recent.Latest(control.LossAccepted)
 	to.Twins, to.Certificates = s.components.duplicates.Show(), s.credentials.Show()
 	to.Configurations = []api.Configuration{s.users.AddTo(s.settings.Show())}

@@ -179,6 +179,7 @@ func (w *worker) work(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	wg.Go(func() { w.copy.Scrub(ctx) })
+	wg.Go(func() { w.watchRetention(ctx) })
 	if w.IsOwn() {
 		wg.Go(func() { w.followLimits(ctx) })
 	}

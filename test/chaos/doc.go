@@ -83,7 +83,7 @@
 //     violation.
 //
 // If a round affects only one region, the lab first leaves unfinished work there, and keeps the fault until that work
-// is done (I15).
+// is done (I15). At the end, it purges a subject with --wait, and searches all data directories for its messages (I20).
 //
 // # The init mix
 //

@@ -206,6 +206,17 @@ func (l *faultLab) ensure(line string, otherCodes ...int) {
 	})
 }
 
+// checkErasure purges the disposable messages, and searches all files for them. It follows the other checks, because it accepts their losses.
+func (l *faultLab) checkErasure() {
+	l.ensure("log accept-loss")
+	l.ensure("log purge " + featureLog + " --subject " + disposableSubjects + " --accept-loss delayed-messages --wait")
+	erasure := Erasure{Files: map[string][]string{}}
+	for _, s := range l.regions.sites {
+		erasure.Files[s.region] = append(erasure.Files[s.region], testkit.FilesWith(l.t, s.data, disposableBody)...)
+	}
+	l.recordError(erasure.Check())
+}
+
 // checkFeatures stops the feature workload, and waits until its history satisfies the invariants.
 func (l *faultLab) checkFeatures() {
 	w := l.features

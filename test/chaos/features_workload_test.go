@@ -29,6 +29,7 @@ const (
 	plainGroup = "TASKS"
 	// disposableSubjects are published only to be purged.
 	disposableSubjects  = "shop.scrap.>"
+	disposableBody      = "q7Zk2XwP9mTb4RvN8cJh3YdF6sLg"
 	transactionProducer = "CHECKOUT"
 )
 
@@ -406,7 +407,9 @@ func (w *featureWorkload) handleTask(m jetstream.Msg) {
 func (w *featureWorkload) sendDisposable(c *featureClient) {
 	id := w.newID("scrap")
 	options := client.DeliveryOptions{After: time.Duration(w.random(2)) * maxDelay}
-	w.withTimeout(func(ctx context.Context) { _, _ = c.roaming.Produce(ctx, messageWithID("shop.scrap."+id, id, options)) })
+	m := messageWithID("shop.scrap."+id, id, options)
+	m.Body = []byte(disposableBody)
+	w.withTimeout(func(ctx context.Context) { _, _ = c.roaming.Produce(ctx, m) })
 }
 
 // finish stops the writers, waits until every message is due, and starts to read what the logs contain in the end.

@@ -90,6 +90,9 @@ func (m mix) inject(t *testing.T, r *result) {
 	if m.group {
 		l.checkGroup()
 	}
+	if m.features && !t.Failed() {
+		l.checkErasure()
+	}
 }
 
 // check runs the checker, even after earlier failures.

@@ -12,12 +12,12 @@ import (
 	"geomq/internal/testkit"
 )
 
-// Retention at the origin removes entries that a stopped replica still needs. The link halts and names the gap. The
+// A hard limit at the origin removes entries that a stopped replica still needs. The link halts and names the gap. The
 // replica serves nothing beyond it until an operator accepts the gap.
 func TestRetentionOvertakesStoppedReplica(t *testing.T) {
 	t.Parallel()
 	r := StartRegions(t, Options{Regions: []string{"us-east", "eu-west"}, Configure: func(c *configs.Config) {
-		c.Logs[0].Retention.MaxEntries = 200
+		c.Logs[0].Retention = configs.Retention{MaxEntries: 200, Hard: true}
 	}})
 	publish(t, r, "us-east", 100)
 	h := NewHistory()

@@ -159,6 +159,7 @@ func (fullBackend) Local() api.Status {
 			LagBytes: &n, LagSeconds: &seconds, RTTSeconds: &seconds, LastHeartbeat: time.Now(),
 			Refused: map[string]uint64{"lost": 1}}},
 		Certificates: []api.Certificate{{Region: "eu-west", Node: "eu-west-1", Until: time.Now()}},
+		Holds:        []api.RetentionHold{{Region: "eu-west", Log: "ORDERS@eu-west", By: api.WaitsForGroup, Name: "billing"}},
 		Unlisted:     []api.Unlisted{{Region: "eu-west", Node: "eu-west-1"}},
 		Disks:        []api.Disk{{Region: "eu-west", Node: "eu-west-1", State: api.DiskOK, Free: 1, Total: 2}},
 	}

@@ -29,7 +29,8 @@ const (
 	undecided // the consumer is scheduled once there is a result
 )
 
-// copyFilter finds the messages of one cursor that its group has processed in another origin's part.
+// copyFilter finds the messages of one cursor that its group has processed in another origin's part, and those that
+// an operator has republished for other groups.
 //
 // The log's index rules out a copy for nearly all messages. For the others, a check runs in the background, because it reads other
 // parts and asks their cursors. The cursor delivers nothing meanwhile, which keeps its order.
@@ -84,9 +85,18 @@ func mayHaveID(header []byte) bool {
 	return bytes.Contains(header, []byte(entry.MessageID)) || bytes.Contains(header, []byte("Form: "))
 }
 
+// isDeadLetters reports whether a part has dead letters. They keep the headers of their originals, which select the groups of another log.
+func isDeadLetters(id geo.CommitLog) bool {
+	_, is := id.Log.CutDeadLetter()
+	return is
+}
+
 // examine decides on the next message of c.
 func (f *copyFilter) examine(c *consumer, m *entry.Entry, now time.Time) verdict {
 	s := c.part.service
+	if c.ofGroup() && !group.Receives(c.name, m.Header) && !isDeadLetters(c.part.id) {
+		return skipMessage
+	}
 	if f.excluded || s.cfg.Groups == nil || !c.ofGroup() || !mayHaveID(m.Header) {
 		return deliverMessage
 	}

@@ -19,7 +19,7 @@
 //
 // # Retention
 //
-// The leader of a part enforces its limits in the background. A log never begins with a hole: the offsets before its first entry, or
+// The leader of a part enforces its limits in the background, as far as Config.PermitTrim allows. A log never begins with a hole: the offsets before its first entry, or
 // before its first damage, are trimmed.
 //
 // # Placement

@@ -3,10 +3,12 @@ package logstore
 import (
 	"context"
 	"errors"
+	"math"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"geomq/broker/log/logdef"
 	"geomq/broker/log/part"
 	"geomq/broker/server/jsapi"
 	"geomq/broker/store/engine"
@@ -68,7 +70,7 @@ func (s *Store) dueTrims(e *engine.Engine, now time.Time) (trims []engine.Reques
 			limits = new(*limits) // it is shared
 			limits.MaxAge = s.cfg.MaxAge(info.ID, limits.MaxAge)
 		}
-		if first := firstToKeep(store, &extent, limits, now); first > extent.First {
+		if first := s.firstToKeep(info.ID, store, &extent, limits, now); first > extent.First {
 			unchanged := map[string]string{definitionKey: info.Metadata[definitionKey]}
 			trims = append(trims, engine.Request{Part: info.ID, IfMetadata: unchanged, Trim: first})
 		}
@@ -81,13 +83,17 @@ func hasExpired(extent *part.Extent, maxAge time.Duration, now time.Time) bool {
 	return maxAge > 0 && extent.Entries > 0 && now.Sub(extent.FirstTime) > maxAge
 }
 
-// firstToKeep returns the first offset that the limits retain, and that is not a hole.
-func firstToKeep(store part.Store, extent *part.Extent, limits *server.StreamConfig, now time.Time) geo.Offset {
+// firstToKeep returns the first offset that the limits retain or that is still needed, and that is not a hole.
+func (s *Store) firstToKeep(id geo.CommitLog, store part.Store, extent *part.Extent, limits *server.StreamConfig, now time.Time) geo.Offset {
 	first := extent.First
 	if hasExpired(extent, limits.MaxAge, now) {
 		first = store.OffsetAt(now.Add(-limits.MaxAge))
 	}
-	first = max(first, firstWithinSize(store, extent, limits))
+	permitted := extent.Last + 1
+	if due := max(first, estimateWithinSize(extent, limits)); due > extent.First && s.cfg.PermitTrim != nil {
+		permitted = max(s.cfg.PermitTrim(id, due), extent.First)
+	}
+	first = min(max(first, firstWithinSize(store, extent, limits, permitted)), permitted)
 	if extent.Absent == 0 || first > extent.Last {
 		return first
 	}
@@ -98,9 +104,27 @@ func firstToKeep(store part.Store, extent *part.Extent, limits *server.StreamCon
 	return first
 }
 
+// estimateWithinSize is like firstWithinSize, but reads nothing, because a log may exceed its limits by far and for long. It includes the limits
+// that a fence has suspended: a log that was fenced for exceeding them would otherwise seem to be within them.
+func estimateWithinSize(extent *part.Extent, definition *server.StreamConfig) geo.Offset {
+	limits := definition
+	if logdef.IsFenced(definition) {
+		limits = new(logdef.Unfence(*definition))
+	}
+	var excess uint64
+	if limits.MaxMsgs > 0 && extent.Entries > uint64(limits.MaxMsgs) {
+		excess = extent.Entries - uint64(limits.MaxMsgs)
+	}
+	if limits.MaxBytes > 0 && extent.Bytes > uint64(limits.MaxBytes) {
+		share := 1 - float64(limits.MaxBytes)/float64(extent.Bytes)
+		excess = max(excess, uint64(math.Ceil(share*float64(extent.Entries))))
+	}
+	return extent.First + geo.Offset(excess)
+}
+
 // firstWithinSize returns the first offset from which on the extent is within the limits on size and count. If a read fails, it
-// returns an earlier one.
-func firstWithinSize(store part.Store, extent *part.Extent, limits *server.StreamConfig) geo.Offset {
+// returns an earlier one. It stops searching at the offset end.
+func firstWithinSize(store part.Store, extent *part.Extent, limits *server.StreamConfig, end geo.Offset) geo.Offset {
 	entries := int64(extent.Entries)
 	bytes := int64(extent.Bytes)
 	exceeds := func() bool {
@@ -108,7 +132,7 @@ func firstWithinSize(store part.Store, extent *part.Extent, limits *server.Strea
 	}
 	first := extent.First
 	batch := part.Batch{Uncached: true}
-	for exceeds() && !batch.End {
+	for exceeds() && first < end && !batch.End {
 		if err := store.ReadBatch(first, retentionBatch, &batch); err != nil {
 			return first
 		}
@@ -123,4 +147,20 @@ func firstWithinSize(store part.Store, extent *part.Extent, limits *server.Strea
 		}
 	}
 	return first
+}
+
+// DiskBytes is engine.Engine.DiskBytes.
+func (s *Store) DiskBytes(id geo.CommitLog) int64 {
+	if e := s.engine.Load(); e != nil {
+		return e.DiskBytes(id)
+	}
+	return 0
+}
+
+// Erase is engine.Engine.Erase.
+func (s *Store) Erase(ctx context.Context) error {
+	if e := s.engine.Load(); e != nil {
+		return e.Erase(ctx)
+	}
+	return errStopped
 }

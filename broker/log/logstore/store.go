@@ -52,6 +52,7 @@ type Config struct {
 	Lazy       func(geo.CommitLog) bool
 	Compressed func(geo.CommitLog) bool
 	MaxAge     func(id geo.CommitLog, stored time.Duration) time.Duration
+	PermitTrim func(id geo.CommitLog, due geo.Offset) geo.Offset
 	TailLost   func(geo.CommitLog) error
 	Log        *slog.Logger
 }

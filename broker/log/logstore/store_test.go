@@ -102,8 +102,12 @@ func TestRetentionRemovesNoMoreThanItsLimitsRequire(t *testing.T) {
 		{"the strictest limit", server.StreamConfig{MaxAge: 3 * time.Minute, MaxMsgs: 5}, 7},
 		{"everything", server.StreamConfig{MaxAge: time.Minute}, 9},
 	} {
-		if got := firstToKeep(store, &extent, &c.limits, now); got != c.want {
+		if got := New(Config{}).firstToKeep(testLog, store, &extent, &c.limits, now); got != c.want {
 			t.Errorf("%s: the log would begin at %d, want %d", c.name, got, c.want)
+		}
+		held := New(Config{PermitTrim: func(geo.CommitLog, geo.Offset) geo.Offset { return 2 }})
+		if got := held.firstToKeep(testLog, store, &extent, &c.limits, now); got != min(c.want, 2) {
+			t.Errorf("%s: while offset 2 is needed, the log would begin at %d", c.name, got)
 		}
 	}
 }

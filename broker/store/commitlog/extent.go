@@ -26,6 +26,16 @@ func (l *Log) extent() part.Extent {
 	return extent
 }
 
+// DiskBytes returns the size of the segments. It visits each of them.
+func (l *Log) DiskBytes() (total int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	for _, s := range l.segments {
+		total += s.size
+	}
+	return total
+}
+
 func (l *Log) lastKnownExtent() (extent part.Extent, current bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -54,6 +54,9 @@ func (s *Shard) Advance() error {
 			return err
 		}
 	}
+	if s.checkpointRequested.Swap(false) {
+		s.checkpointDue = true
+	}
 	due := s.checkpointDue || max(s.backlog, s.reclaimable) >= s.opts.CheckpointBytes
 	if s.running != nil || !due {
 		return nil
@@ -93,6 +96,7 @@ func (s *Shard) begin() (*checkpoint, error) {
 	for _, p := range cp.parts {
 		cp.manifest.Parts = append(cp.manifest.Parts, storedPart{Info: p.Info})
 	}
+	s.update(func() { s.progress.begun++ })
 	s.running = cp
 	s.removed = nil
 	s.reclaimable = 0
@@ -137,7 +141,7 @@ func (s *Shard) write(cp *checkpoint) error {
 			return err
 		}
 	}
-	s.jobs.addRewrites(cp.parts, false)
+	s.jobs.addRewrites(cp.parts)
 	cp.done.Store(true)
 	return nil
 }
@@ -155,10 +159,13 @@ func (s *Shard) finish(cp *checkpoint) error {
 	s.running = nil
 	s.backlog -= cp.backlog
 	s.checkSpace()
-	if s.wal == nil {
-		return nil
+	if s.wal != nil {
+		if err := s.wal.Release(cp.manifest.Applied.Index); err != nil {
+			return err
+		}
 	}
-	return s.wal.Release(cp.manifest.Applied.Index)
+	s.noteCheckpoint()
+	return nil
 }
 
 // IsDiskFull reports whether less than Options.MinFree is free.

@@ -5,8 +5,9 @@ import (
 	"geomq/geo"
 )
 
-// Files has the methods of commitlog.Log that find damage. Any goroutine may call them.
+// Files has the methods of commitlog.Log that concern its files. Any goroutine may call them.
 type Files interface {
+	DiskBytes() int64
 	Damaged() geo.Ranges
 	Verify(r geo.Range) (rest geo.Range, bytes int, err error)
 }

@@ -87,11 +87,15 @@ type Shard struct {
 	parts    map[uint64]*partCopy
 	nextPart uint64
 	byID     map[geo.CommitLog]*partCopy
+	progress checkpointProgress
 
 	writer  atomic.Pointer[Writer]
 	full    atomic.Bool
 	changed sys.Notifier
 	wake    sys.Signal
+
+	checkpointRequested atomic.Bool
+	checkpointed        sys.Notifier
 
 	jobs jobs
 	// working is held for background work, so that the loop can write a checkpoint itself.

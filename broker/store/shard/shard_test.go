@@ -98,7 +98,7 @@ func TestNextOffsetSurvivesRemovalOfAllEntries(t *testing.T) {
 		w.Tail(orders).Delete(spans(20, 30))
 		w.Tail(orders).Trim(20)
 	}))
-	s.jobs.addRewrites(s.allParts(), true)
+	s.addErasePass()
 	check(t, settle(s))
 	check(t, s.Checkpoint())
 	disk.PowerCut()
@@ -431,7 +431,7 @@ func TestRewritesShareACheckpoint(t *testing.T) {
 	publish(t, s, orders, 100)
 	check(t, commit(s, func(w *Writer) { w.Tail(orders).Delete(everyTenth(1)) }))
 	check(t, s.Checkpoint())
-	s.jobs.addRewrites(s.allParts(), true)
+	s.addErasePass()
 	rewrites := 0
 	for ; s.rewrite(); rewrites++ {
 		check(t, s.Process())
@@ -467,7 +467,7 @@ func TestErasureEndsDespiteFurtherDeletions(t *testing.T) {
 		w.Tail(orders).Delete(spans(1, 1))
 	}))
 	check(t, s.Checkpoint())
-	s.jobs.addRewrites(s.allParts(), true)
+	s.addErasePass()
 	for offset, more := geo.Offset(1), true; more; offset++ {
 		if offset == 50 {
 			t.Fatal("the worker keeps rewriting")

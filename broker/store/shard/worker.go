@@ -34,9 +34,9 @@ type jobs struct {
 	checkpoint *checkpoint
 	// maintainAt is the time of the maintenance that is due, or zero.
 	maintainAt time.Time
-	// rewrites has the parts that may need one. erase says whether they must lose all deleted entries.
-	rewrites []*partCopy
-	erase    bool
+	// rewrites has the parts that may need one. They belong to erasing, unless that is nil.
+	rewrites           []*partCopy
+	erasing, nextErase *erasePass
 }
 
 func (j *jobs) add(change func()) {
@@ -56,12 +56,11 @@ func (j *jobs) addFlush(log *commitlog.Log) {
 
 func (j *jobs) addCheckpoint(cp *checkpoint) { j.add(func() { j.checkpoint = cp }) }
 
-// addRewrites makes parts the candidates for rewrites. A pass that erases continues with the parts that it has not finished.
-func (j *jobs) addRewrites(parts []*partCopy, erase bool) {
+// addRewrites makes parts the candidates for rewrites, unless a pass that erases is running.
+func (j *jobs) addRewrites(parts []*partCopy) {
 	j.add(func() {
-		if !j.erase || len(j.rewrites) == 0 {
+		if j.erasing == nil {
 			j.rewrites = slices.Clone(parts)
-			j.erase = erase
 		}
 	})
 }
@@ -71,7 +70,11 @@ func (j *jobs) drop(p *partCopy) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.flushes = slices.DeleteFunc(j.flushes, func(log *commitlog.Log) bool { return log == p.log || log == p.ids.log })
-	j.rewrites = slices.DeleteFunc(j.rewrites, func(other *partCopy) bool { return other == p })
+	isDropped := func(other *partCopy) bool { return other == p }
+	j.rewrites = slices.DeleteFunc(j.rewrites, isDropped)
+	if j.nextErase != nil {
+		j.nextErase.parts = slices.DeleteFunc(j.nextErase.parts, isDropped)
+	}
 }
 
 // take returns the value of one of j's fields, and clears it.
@@ -83,13 +86,28 @@ func take[T any](j *jobs, field *T) T {
 	return value
 }
 
-func (j *jobs) nextRewrite() (p *partCopy, erase bool) {
+// nextRewrite returns the next candidate or nil, and the pass to which it belongs or nil. It ends and begins the passes.
+func (j *jobs) nextRewrite() (*partCopy, *erasePass) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	if len(j.rewrites) == 0 {
-		return nil, false
+	for j.erasing == nil || len(j.rewrites) == 0 {
+		if j.erasing != nil {
+			close(j.erasing.done)
+		}
+		j.erasing = j.nextErase
+		j.nextErase = nil
+		if j.erasing == nil {
+			break
+		}
+		j.rewrites = j.erasing.parts
+		for _, p := range j.rewrites {
+			p.rewrites = 0
+		}
 	}
-	return j.rewrites[0], j.erase
+	if len(j.rewrites) == 0 {
+		return nil, nil
+	}
+	return j.rewrites[0], j.erasing
 }
 
 func (j *jobs) finishRewrites(p *partCopy) {
@@ -113,7 +131,7 @@ func (s *Shard) Tick(now time.Time) {
 	}
 	if now.Sub(s.erasedAt).Abs() >= eraseInterval {
 		s.erasedAt = now
-		s.jobs.addRewrites(s.allParts(), true)
+		s.addErasePass()
 	}
 	s.checkSpace()
 	if now.Sub(s.maintainedAt).Abs() < maintenanceInterval {
@@ -151,9 +169,13 @@ func (s *Shard) Work() (more bool, err error) {
 
 // rewrite rewrites at most one segment, and reports whether it has. A failure leaves the log as it was.
 func (s *Shard) rewrite() bool {
-	for p, erase := s.jobs.nextRewrite(); p != nil; p, erase = s.jobs.nextRewrite() {
+	for p, pass := s.jobs.nextRewrite(); p != nil; p, pass = s.jobs.nextRewrite() {
 		for _, log := range p.logs() {
-			done, err := log.Rewrite(erase && log == p.log && !s.hasRewrittenAll(p))
+			erase := pass != nil && log == p.log && !s.hasRewrittenAll(p)
+			done, err := log.Rewrite(erase)
+			if erase && pass.err == nil {
+				pass.err = err
+			}
 			if err != nil {
 				s.opts.Log.Warn("could not rewrite a segment; it is retried after the next checkpoint", "error", err)
 			}

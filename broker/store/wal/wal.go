@@ -196,6 +196,9 @@ func (w *WAL) writeMark() error {
 
 func (w *WAL) fileNumber() uint64 { return w.files[len(w.files)-1].number }
 
+// Files returns the numbers of the oldest file that has not been released, and of the current one.
+func (w *WAL) Files() (oldest, newest uint64) { return w.files[0].number, w.fileNumber() }
+
 // Cut syncs, and directs later records to a new file, so that Release can remove the earlier ones.
 func (w *WAL) Cut() error {
 	if err := w.Sync(); err != nil || w.empty {

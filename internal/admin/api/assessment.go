@@ -67,6 +67,9 @@ const ProblemLoss ProblemKind = "loss"
 // ProblemAlone is a master with mode sync that acknowledges messages without its slave. It is critical after 30 s.
 const ProblemAlone ProblemKind = "alone"
 
+// ProblemRetention is a group, a region or a restore that keeps retention from removing messages. It is never critical.
+const ProblemRetention ProblemKind = "retention"
+
 // ProblemSubjects is a bucket whose keys take much memory. It is never critical.
 const ProblemSubjects ProblemKind = "subjects"
 

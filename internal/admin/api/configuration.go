@@ -31,6 +31,7 @@ type KeptLog struct {
 	MaxAge     time.Duration `json:"max_age,omitempty"`
 	MaxBytes   int64         `json:"max_bytes,omitempty"`
 	MaxEntries int64         `json:"max_entries,omitempty"`
+	Hard       bool          `json:"hard,omitempty"`
 	View       bool          `json:"view,omitempty"`
 	Copies     int           `json:"copies,omitempty"`
 }

@@ -211,6 +211,8 @@ type Outcome struct {
 	Entries uint64 `json:"entries"`
 	// Text describes the outcome.
 	Text string `json:"text"`
+	// Replayed is set by a ReplayRequest.
+	Replayed *Replayed `json:"replayed,omitempty"`
 	// Outstanding lists the regions that have yet to apply a purge or a deletion.
 	Outstanding []geo.Region `json:"outstanding,omitempty"`
 	// Undo lists the commands that restore the previous state, if known.

@@ -63,6 +63,8 @@ type Status struct {
 	Refusals []Refusal `json:"refusals,omitempty"`
 	// Findings are problems that the nodes reported. Verdict.Troubles includes them.
 	Findings []Problem `json:"findings,omitempty"`
+	// Holds are the messages that stay although they exceed the limits of their logs.
+	Holds []RetentionHold `json:"retention_holds,omitempty"`
 	// LossAccepted is the time of the newest loss.accepted event that the node knows, or zero. It is used only for metrics.
 	LossAccepted time.Time `json:"-"`
 	// Configurations are the nodes' active configurations.
@@ -181,6 +183,8 @@ const (
 
 // Retention limits each CommitLog of a log. A zero field is unlimited.
 type Retention struct {
+	// Hard is set if the limits do not wait for groups and regions.
+	Hard          bool    `json:"hard,omitempty"`
 	MaxAgeSeconds float64 `json:"max_age_seconds,omitempty"`
 	MaxBytes      uint64  `json:"max_bytes,omitempty"`
 	MaxEntries    int64   `json:"max_entries,omitempty"`

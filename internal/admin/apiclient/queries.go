@@ -68,9 +68,21 @@ func (c *Client) Groups(ctx context.Context) ([]api.Group, error) {
 
 // DeadLetters lists up to limit of a group's newest dead letters from the node's region.
 func (c *Client) DeadLetters(ctx context.Context, name string, limit int) ([]api.DeadLetter, error) {
+	return c.MatchingDeadLetters(ctx, name, "", limit)
+}
+
+// MatchingDeadLetters is like DeadLetters for those that pass a filter. A node of 0.5.0 ignores the filter.
+func (c *Client) MatchingDeadLetters(ctx context.Context, name string, filter api.LetterFilter, limit int) ([]api.DeadLetter, error) {
 	var list api.DeadLetterList
-	err := c.read(ctx, fmt.Sprintf("%sgroups/%s/dead-letters?limit=%d", api.Prefix, url.PathEscape(name), limit), &list)
+	path := fmt.Sprintf("%sgroups/%s/dead-letters?limit=%d&subject=%s", api.Prefix, url.PathEscape(name), limit, url.QueryEscape(string(filter)))
+	err := c.read(ctx, path, &list)
 	return list.Letters, err
+}
+
+// Losses lists the reports of possible losses that no operator has accepted.
+func (c *Client) Losses(ctx context.Context) (list api.LossList, err error) {
+	err = c.read(ctx, api.Prefix+"losses", &list)
+	return list, err
 }
 
 // Delayed lists up to limit pending messages. See [api.ListDelayed].

@@ -23,6 +23,11 @@ const (
 	pollInterval = 200 * time.Millisecond
 )
 
+func serveLosses(w http.ResponseWriter, r *http.Request, list api.ListLosses) error {
+	losses, err := list(r.Context())
+	return respond(w, losses, err)
+}
+
 func (s *Server) serveLedger(w http.ResponseWriter, r *http.Request, list api.ListLedger) error {
 	if s.elsewhere(w, r) {
 		return nil

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"math"
 	"net/http"
 	"slices"
 
@@ -74,11 +75,17 @@ func (s *Server) queryGroups(ctx context.Context, n api.Node) []api.Group {
 func serveDeadLetters(w http.ResponseWriter, r *http.Request, list api.ListDeadLetters) error {
 	team, name := visibleTo(r), r.PathValue("name")
 	limit := pageSize
-	if err := cmp.Or(team.checkGroup(name), limitParam(r.URL.Query(), &limit)); err != nil {
+	filter := api.LetterFilter(r.URL.Query().Get("subject"))
+	if err := cmp.Or(team.checkGroup(name), limitParam(r.URL.Query(), &limit), filter.Check()); err != nil {
 		return err
 	}
-	letters, err := list(team.limit(r.Context()), name, limit)
-	letters = slices.DeleteFunc(letters, func(l api.DeadLetter) bool { return !team.group(name, l.Log) })
+	searched := limit
+	if filter != "" { // the limit applies to the matching letters
+		searched = math.MaxInt
+	}
+	letters, err := list(team.limit(r.Context()), name, searched)
+	letters = slices.DeleteFunc(letters, func(l api.DeadLetter) bool { return !team.group(name, l.Log) || !filter.Matches(l) })
+	letters = letters[max(0, len(letters)-limit):]
 	return respond(w, api.DeadLetterList{Letters: append([]api.DeadLetter{}, letters...)}, err)
 }
 

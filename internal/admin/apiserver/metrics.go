@@ -147,6 +147,7 @@ func (collector) Describe(out chan<- *prometheus.Desc) {
 	out <- unlistedDesc
 	out <- problemsDesc
 	out <- lossDesc
+	out <- heldDesc
 	out <- buildDesc
 }
 
@@ -182,6 +183,9 @@ func (c collector) Collect(out chan<- prometheus.Metric) {
 	}
 	for kind, n := range countCritical(local) {
 		out <- prometheus.MustNewConstMetric(problemsDesc, prometheus.GaugeValue, float64(n), string(kind))
+	}
+	for labels, entries := range heldEntries(local.Holds) {
+		out <- prometheus.MustNewConstMetric(heldDesc, prometheus.GaugeValue, float64(entries), labels[:]...)
 	}
 	out <- prometheus.MustNewConstMetric(lossDesc, prometheus.GaugeValue, float64(max(local.LossAccepted.Unix(), 0)))
 	if !slices.ContainsFunc(local.Disks, diskStalled) { // listing the groups would wait for the broker
@@ -258,4 +262,14 @@ func diskStalled(d api.Disk) bool { return d.State == api.DiskStalled }
 var problemKinds = []api.ProblemKind{
 	api.ProblemLog, api.ProblemLink, api.ProblemDamage, api.ProblemDisk, api.ProblemRegion, api.ProblemCertificate, api.ProblemLedger,
 	api.ProblemGroup, api.ProblemConfiguration, api.ProblemRefusing, api.ProblemUnconfirmed, api.ProblemTask, api.ProblemLoss,
+}
+
+// heldEntries returns the values of heldDesc by their labels. A RocketMQ group has a hold for each of its topics.
+func heldEntries(holds []api.RetentionHold) map[[4]string]uint64 {
+	entries := map[[4]string]uint64{}
+	for _, h := range holds {
+		labels := [...]string{string(h.Region), h.Log, string(h.By), h.Name}
+		entries[labels] = max(entries[labels], h.Entries)
+	}
+	return entries
 }

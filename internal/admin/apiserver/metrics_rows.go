@@ -71,6 +71,7 @@ var (
 	certificateDesc = prometheus.NewDesc("geomq_certificate_expiration_timestamp_seconds", "When the node's certificate expires, in seconds since 1970.", []string{"region", "node"}, nil)
 	unlistedDesc    = prometheus.NewDesc("geomq_unlisted_clients", "Clients that connected in the last 24 h without being in the node's users file; absent without such a file.", []string{"region", "node"}, nil)
 	problemsDesc    = prometheus.NewDesc("geomq_troubles", "Critical problems, as listed by geomq status at this node.", []string{"kind"}, nil)
+	heldDesc        = prometheus.NewDesc("geomq_retention_held_entries", "Messages that stay in a part beyond its limits, by the group, region, dead letters or restore that retention waits for.", []string{"region", "stream", "holder", "name"}, nil)
 	lossDesc        = prometheus.NewDesc("geomq_loss_accepted_timestamp_seconds", "When an operator last accepted a loss, in seconds since 1970; 0 without such a recent event.", nil, nil)
 	buildDesc       = prometheus.NewDesc("geomq_build_info", "Always 1; the labels have the versions.", []string{"version", "go_version"}, nil)
 )

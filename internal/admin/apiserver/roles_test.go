@@ -96,7 +96,7 @@ func TestEachRouteRequiresARole(t *testing.T) {
 		}
 		return answer.StatusCode
 	}
-	destroy := []string{"log/purge", "log/delete", "log/remove", "log/queues", "link/accept-gap", "group/delete", "group/drop-dead", "bucket/delete", "broker/evacuate", "broker/remove", "region/promote", "region/remove", "region/rebuild", "region/open"}
+	destroy := []string{"log/purge", "log/delete", "log/await-erasure", "log/release", "log/republish", "log/remove", "log/queues", "link/accept-gap", "group/delete", "group/drop-dead", "bucket/delete", "broker/evacuate", "broker/remove", "region/promote", "region/remove", "region/rebuild", "region/open"}
 	for _, pattern := range s.Routes() {
 		path := strings.NewReplacer("{stream}", "ORDERS@us-east", "{offset}", "1", "{name}", "BILLING", "{$}", "").Replace(pattern)
 		route, isOperation := strings.CutPrefix(pattern, api.OperationPath)

@@ -67,6 +67,7 @@ func (s *Server) readTable(metrics http.Handler) map[string]readRoute {
 		api.Prefix + "lags":            {serve: s.serveLags},
 		api.Prefix + "digests":         {serve: query(s, s.serveDigests)},
 		api.Prefix + "digests/copy":    {serve: query(s, s.serveCopyDigests)},
+		api.Prefix + "losses":          {serve: query(s, serveLosses)},
 		api.Prefix + "ledger":          {serve: query(s, s.serveLedger)},
 		api.Prefix + "ledger/entry":    {serve: withBodies(query(s, s.serveLedgerEntry))},
 		api.Prefix + "events":          {serve: query(s, serveEvents)},
@@ -113,7 +114,10 @@ func (s *Server) operationTable() map[string]anyOperation {
 		"log/retire": operation[api.RetireRequest]{role: users.Operate},
 		"log/take":   operation[api.MigrateRequest]{role: users.Operate},
 
-		"log/accept-loss": operation[api.AcceptLossRequest]{role: users.Operate},
+		"log/accept-loss":   operation[api.AcceptLossRequest]{role: users.Operate},
+		"log/await-erasure": operation[api.AwaitErasureRequest]{role: users.Admin},
+		"log/republish":     operation[api.ReplayRequest]{role: users.Admin},
+		"log/release":       operation[api.ReleaseRetentionRequest]{role: users.Admin},
 
 		"link/accept-gap":  operation[api.AcceptGapRequest]{role: users.Admin},
 		"link/pause":       operation[api.PauseLinksRequest]{role: users.Operate},

@@ -34,6 +34,7 @@ func Merge(own api.Status, peers []api.Node, responses []Response) api.Status {
 	out.Problems = slices.Clone(own.Problems)
 	out.Disks = slices.Clone(own.Disks)
 	out.Findings = slices.Clone(own.Findings)
+	out.Holds = slices.Clone(own.Holds)
 	out.Refusals = slices.Clone(own.Refusals)
 	out.Drains = slices.Clone(own.Drains)
 	out.Twins = slices.Clone(own.Twins)
@@ -156,6 +157,14 @@ func mergePeer(s *api.Status, response Response) {
 	for _, l := range response.Status.Links {
 		if l.To == response.Node.Region {
 			s.Links = append(s.Links, l)
+		}
+	}
+	for _, hold := range response.Status.Holds {
+		isSame := func(h api.RetentionHold) bool {
+			return h.Region == hold.Region && h.Log == hold.Log && h.Holder() == hold.Holder()
+		}
+		if hold.Region == response.Node.Region && !slices.ContainsFunc(s.Holds, isSame) {
+			s.Holds = append(s.Holds, hold)
 		}
 	}
 	for _, t := range response.Status.Findings {

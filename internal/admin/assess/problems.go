@@ -32,6 +32,7 @@ func findProblems(s api.Status) []api.Problem {
 	all = append(all, laggingCopies(&s)...)
 	all = append(all, unsupportedNodes(&s)...)
 	all = append(all, s.Findings...)
+	all = append(all, retentionProblems(&s)...)
 	for _, twin := range s.Twins {
 		all = append(all, duplicateProblem(twin))
 	}

@@ -3,26 +3,20 @@ package replication
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
-	"sync"
 	"time"
 
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
-	"geomq/geo/wan"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/sys"
-	"geomq/mirror"
 )
 
 const (
 	// LagPollInterval is how often other regions are queried for their last offsets.
 	LagPollInterval = time.Second
-	// lagQueryTimeout limits those queries.
-	lagQueryTimeout = 800 * time.Millisecond
 	// storesPerLimit is how often a replica's last offset is stored while it advances by the limit. After a restart, the
 	// backlog of an unreachable region can be overestimated by that fraction of the limit.
 	storesPerLimit = 4
@@ -66,7 +60,7 @@ func (l *LagLimiter) enforce(ctx context.Context, limit configs.MaxUnreplicated)
 			ends = newReplicaEnds(l.Log, l.controlLog)
 		}
 		others := l.OtherRegions()
-		if !ends.update(others, l.poll(ctx, others)) {
+		if !ends.update(others, ends.poll(ctx, others)) {
 			continue
 		}
 		ends.store(uint64(limit.Entries) / storesPerLimit)
@@ -97,37 +91,6 @@ func (l *LagLimiter) release() {
 	l.set("")
 	l.setDelay(0)
 	l.refuse()
-}
-
-// poll returns the last offsets of the regions that respond.
-func (l *LagLimiter) poll(ctx context.Context, regions []geo.Region) map[geo.Region]geo.Offset {
-	ctx, cancel := wan.WithTimeout(ctx, lagQueryTimeout, l.Querier, regions...)
-	defer cancel()
-	ends := map[geo.Region]geo.Offset{}
-	var asking sync.WaitGroup
-	var mu sync.Mutex
-	for _, region := range regions {
-		asking.Go(func() {
-			end, err := l.end(ctx, region)
-			if err != nil {
-				return
-			}
-			mu.Lock()
-			defer mu.Unlock()
-			ends[region] = end
-		})
-	}
-	asking.Wait()
-	return ends
-}
-
-// end queries a region for its last offset.
-func (l *LagLimiter) end(ctx context.Context, region geo.Region) (geo.Offset, error) {
-	state, _, err := mirror.QueryHolder(ctx, l.Querier, region, l.ID, l.ID.Origin)
-	if err == nil && state.Problem != "" {
-		err = errors.New(state.Problem)
-	}
-	return state.Extent.Last, err
 }
 
 // refuse blocks producers while the backlog is too large, if the log's action is refuse.

@@ -20,6 +20,7 @@ type Deps struct {
 	ScrubLimiter *scrub.RateLimiter // nil disables scrubbing
 	Workers      Workers
 	Tuning       *Tuning
+	Retention    logs.Retention
 }
 
 // Workers provides the node's running logs.

@@ -82,24 +82,24 @@ func (c *Copy) trimExpired(ctx context.Context, origin states.Decision) (next ti
 	if maxAge == 0 { // it has just been removed
 		return 0, nil
 	}
-	first := extent.First
-	next = maxRetentionInterval
-	for e, err := range logs.Entries(ctx, held, extent.Range()) {
-		if err != nil {
-			return 0, err
-		}
-		// Regions may have different limits. An origin that kept older entries than this region would has a longer one.
-		if !c.NoOrigin() && origin.Since.Sub(e.When()) > maxAge+retentionSlack {
-			break
-		}
-		if left := maxAge - time.Since(e.When()); left > 0 {
-			next = left
-			break
-		}
-		first = e.Offset + 1
+	oldest, when, err := logs.FirstFrom(ctx, held, extent.Range())
+	if err != nil || oldest > extent.Last {
+		return maxRetentionInterval, err
 	}
-	if first == extent.First {
-		return next, nil
+	// Regions may have different limits. An origin that kept older entries than this region would has a longer one, or was held.
+	if !c.NoOrigin() && origin.Since.Sub(when) > maxAge+retentionSlack {
+		return maxRetentionInterval, nil
 	}
-	return next, held.Trim(ctx, first)
+	if left := maxAge - time.Since(when); left > 0 {
+		return left, nil
+	}
+	expired, err := logs.Before(ctx, held, extent, time.Now().Add(-maxAge))
+	if err != nil {
+		return 0, err
+	}
+	first := min(expired+1, c.manager.Retention.Permit(c.ID, expired+1))
+	if first <= extent.First {
+		return 0, nil
+	}
+	return 0, held.Trim(ctx, first)
 }

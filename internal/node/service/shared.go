@@ -134,6 +134,11 @@ func (s *Shared) PrepareToDefine(ctx context.Context) error {
 	if err := s.CheckMayDefine(); err != nil || !s.Role.SharesStreams() {
 		return err
 	}
+	return s.AwaitControlLog(ctx)
+}
+
+// AwaitControlLog waits until the features have been given all records that this node's copy of the region's control log has now.
+func (s *Shared) AwaitControlLog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, definitionsTimeout)
 	defer cancel()
 	end, err := s.controlEnd(ctx)
@@ -144,6 +149,22 @@ func (s *Shared) PrepareToDefine(ctx context.Context) error {
 		return fmt.Errorf("%w: %s has not caught up with the control log of %s (%v): try again, or see geomq status", api.ErrNotReady, s.Config.Node, s.Config.Region, err)
 	}
 	return nil
+}
+
+// RecordReliably writes a record in this node's name to the region's control log, and returns it once it is on disk.
+func (s *Shared) RecordReliably(ctx context.Context, r control.Record) (control.Record, error) {
+	r.Region = s.Config.Region
+	r.Node = s.Config.Node
+	r.At = time.Now().UTC()
+	if _, err := r.Encode(); err != nil {
+		return r, fmt.Errorf("%w: %w", api.ErrRefused, err)
+	}
+	select {
+	case <-s.ControlLog.PutReliable(r, nil):
+		return r, nil
+	case <-ctx.Done():
+		return r, context.Cause(ctx)
+	}
 }
 
 func (s *Shared) controlEnd(ctx context.Context) (geo.Offset, error) {

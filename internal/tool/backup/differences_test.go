@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"context"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -13,6 +14,8 @@ import (
 
 	"geomq/configs"
 	"geomq/geo/users"
+	"geomq/internal/admin/api"
+	"geomq/internal/testkit"
 	"geomq/internal/testkit/must"
 	"geomq/internal/testkit/parallel"
 	"geomq/internal/tool/backup"
@@ -44,6 +47,7 @@ func TestRestoreReportsWhatItCannotKeep(t *testing.T) {
 	log.Config = []byte(strings.NewReplacer(`"max_age":3600000000000`, `"max_age":100000000`, `"duplicate_window":120000000000`, `"duplicate_window":100000000`).Replace(string(log.Config)))
 	time.Sleep(time.Until(index.Ended.Add(100 * time.Millisecond)))
 	cfg.Data, cfg.UsersFile, cfg.Logs[0].Retention.MaxAge = filepath.Join(t.TempDir(), "data"), "", 100*time.Millisecond
+	cfg.Logs[0].Retention.Hard = true
 	differences := must.Get(restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: index, Rejoin: true}, cfg))(t)
 	if len(differences) != 2 ||
 		!differences[0].Unexpected || differences[0].String() != "shop/CART: it was not restored: its team is not in the users file" ||
@@ -59,4 +63,33 @@ func TestRestoreReportsWhatItCannotKeep(t *testing.T) {
 		}
 		r.stop()
 	}
+}
+
+func TestRestoredRegionKeepsOldMessagesUntilItIsReleased(t *testing.T) {
+	t.Parallel()
+	parallel.SkipInShort(t)
+	parallel.Deploy(t, 1)
+	cfg := singleRegion(t)
+	live := start(t, cfg)
+	live.publish(t, 1, 100)
+	at := t.TempDir()
+	index := live.backUp(t, at, 0)
+	live.stop()
+
+	cfg.Data = filepath.Join(t.TempDir(), "data")
+	cfg.Logs[0].Retention.MaxAge = time.Second
+	if differences := must.Get(restoring.Into(t.Context(), restoring.Config{Store: openStore(t, at), Index: index, Rejoin: true}, cfg))(t); len(differences) > 0 {
+		t.Errorf("differences: %+v", differences)
+	}
+	start(t, cfg).stop() // the hold outlasts the first run
+	r := start(t, cfg)
+	testkit.Await(t, time.Minute, func(ctx context.Context) error {
+		status, err := r.admin(t).Status(ctx, api.ScopeLocal)
+		if err == nil && (len(status.Holds) != 1 || status.Holds[0].By != api.WaitsForRestore || status.Holds[0].Entries != 100) {
+			err = fmt.Errorf("the holds are %+v", status.Holds)
+		}
+		return err
+	})
+	must.Get(r.admin(t).Do(t.Context(), api.ReleaseRetentionRequest{Region: cfg.Region}, nil))(t)
+	r.awaitMessages(t, "ORDERS@us-east", 0)
 }

@@ -122,11 +122,11 @@ func (s *stream) extendTo(last geo.Offset) {
 	}
 }
 
-// maxAge returns the configured retention.max_age of a log, or 0.
+// maxAge returns the configured retention.max_age of a log if it is hard, or 0. Any other waits for an operator.
 func maxAge(cfg *configs.Config, s *saved.Stream) time.Duration {
 	id, isLog := s.Log()
 	for _, l := range slices.Concat(cfg.Logs, cfg.DelayedLogs()) {
-		if isLog && (l.Name == id.Log || l.Name.DeadLetterLog() == id.Log) {
+		if isLog && l.Retention.Hard && (l.Name == id.Log || l.Name.DeadLetterLog() == id.Log) {
 			return l.Retention.MaxAge
 		}
 	}
@@ -201,7 +201,7 @@ func (c Config) applyPatches(ctx context.Context, b *broker.Broker, p *backup.Pr
 // expiry describes the messages that are beyond the stream's age limit.
 func (s *stream) expiry() string {
 	if id, isLog := s.Log(); isLog {
-		return fmt.Sprintf("%d of %d entries are older than retention.max_age (%s) and will be deleted; to keep them, raise it in %s before you start the node",
+		return fmt.Sprintf("%d of %d entries are older than retention.max_age (%s) and will be deleted; to keep them, turn off retention.hard in %s before you start the node",
 			s.expired, s.Messages, s.maxAge, id.Origin)
 	}
 	return fmt.Sprintf("%d of %d messages are older than the stream's max_age (%s) and have expired", s.expired, s.Messages, s.maxAge)

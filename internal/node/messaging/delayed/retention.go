@@ -48,7 +48,7 @@ func (w *logWorker) trimExpired(ctx context.Context) error {
 	w.mu.Lock()
 	first := min(expired+1, w.machine.FirstNeeded(w.Region))
 	w.mu.Unlock()
-	return held.Trim(ctx, first)
+	return held.Trim(ctx, min(first, w.scheduler.Retention.Permit(w.ID, first)))
 }
 
 // oldestNeeded returns the time since which this region's records about another region are needed: while that region has an

@@ -25,6 +25,7 @@ type Deps struct {
 	Confirmations Confirmations
 	Queues        Queues
 	CopyWindows   CopyWindows
+	Retention     logs.Retention
 }
 
 // CopyWindows provides the time within which equal messages are copies.

@@ -58,6 +58,8 @@ type Config struct {
 	Ceiling func(last geo.Offset) (geo.Offset, error)
 	// Report is called with the reason when the view stalls, and with "" when it resumes.
 	Report func(problem string)
+	// Pruned, if set, is called when the view lacks all entries that its logs lacked at a time.
+	Pruned func(asOf time.Time)
 	// CheckpointFile stores the Builder's checkpoints.
 	CheckpointFile string
 	// MaxAge returns the current age limit. Nil or 0 means no limit.
@@ -334,6 +336,9 @@ func (b *Builder) prune(ctx context.Context, restores chan<- restoreRequest) {
 		sys.Task{Name: "remove deleted entries from a merged view", Log: b.View.Stream()}.Report(ctx, err)
 		if more {
 			continue
+		}
+		if err == nil && b.Pruned != nil {
+			b.Pruned(began)
 		}
 		sys.Sleep(ctx, pruneInterval)
 	}

@@ -3,6 +3,7 @@ package view
 import (
 	"context"
 	"errors"
+	"fmt"
 	"io/fs"
 	"iter"
 	"os"
@@ -33,6 +34,7 @@ type Manager struct {
 	Deps
 	problems stalls
 	holes    sync.Map // of *holeCache, by geo.CommitLog
+	pruned   sync.Map // the last time.Time of Config.Pruned, by geo.LogName
 }
 
 // New returns a Manager.
@@ -81,6 +83,24 @@ func (m *Manager) tasks() (all []task, changed <-chan struct{}) {
 
 func viewOf(log geo.LogName) geo.CommitLog {
 	return geo.CommitLog{Log: log, Queue: geo.SoleQueue, Origin: logs.ViewRegion}
+}
+
+// AwaitPruned implements logadmin.Views.
+func (m *Manager) AwaitPruned(ctx context.Context, name geo.LogName) error {
+	log, _ := m.Configured.Named(name)
+	if !log.View || !slices.Contains(log.Regions, m.Config.Region) {
+		return nil
+	}
+	view := m.NewLog(viewOf(name), log)
+	began := time.Now()
+	isPruned := func() bool {
+		asOf, known := m.pruned.Load(name)
+		return (known && asOf.(time.Time).After(began)) || !m.Role.Writes(ctx, view)
+	}
+	if !sys.Poll(ctx, pruneInterval/20, isPruned) {
+		return fmt.Errorf("the merged view %s has not applied the deletions: see geomq status", view.ID)
+	}
+	return nil
 }
 
 // Drop removes a log's view, and retries until it succeeds.
@@ -244,6 +264,7 @@ func (m *Manager) builder(of *logs.Log, log configs.Log) *Builder {
 		},
 		CheckpointFile: m.checkpointFile(id),
 		Report:         func(problem string) { m.problems.set(log.Name, problem) },
+		Pruned:         func(asOf time.Time) { m.pruned.Store(log.Name, asOf) },
 		MaxAge: func() time.Duration {
 			if !m.Configured.MayDelete(log.Name) {
 				return 0

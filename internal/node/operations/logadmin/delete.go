@@ -69,7 +69,11 @@ func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op api.DeleteR
 	if err != nil {
 		return api.Outcome{}, err
 	}
-	return svc.erase(ctx, s, log, deletion{reason: op.Reason, ranges: op.Offsets, onlyMissing: op.Missing, acceptLoss: op.AcceptLoss})
+	d := deletion{reason: op.Reason, ranges: op.Offsets, onlyMissing: op.Missing, acceptLoss: op.AcceptLoss}
+	if !op.Missing && id.Log.Base() == id.Log { // dead letters and delayed messages are deleted too often to keep a record of each
+		d.scope = &purgeScope{Stream: id.Stream(), Offsets: op.Offsets, At: time.Now().UTC()}
+	}
+	return svc.erase(ctx, s, log, d)
 }
 
 // unreadable returns the offsets in ranges that are not in planned, and have no recorded reason for having no entry.
@@ -171,7 +175,10 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 	}
 	planned, unknown, err := svc.prepare(ctx, s, log, d)
 	if err == nil && d.scope != nil {
-		err = d.scope.record(ctx, s, svc)
+		err = d.scope.record(ctx, s, svc, log)
+	}
+	if err == nil && d.topic == "" && !d.internal { // a purge by subject covers the log of delayed messages itself
+		err = svc.eraseDelayedOriginals(ctx, s, log, held, geo.Deleted(planned))
 	}
 	if err != nil {
 		return api.Outcome{}, err

@@ -5,6 +5,7 @@
 //	outcome, err := s.Delete(ctx, op, report)
 //	go s.RepublishOrphans(ctx)
 //	go s.RunLedgerRetention(ctx)
+//	go logadmin.NewEraser(s, …).Run(ctx)
 //
 // # Orphaned entries
 //
@@ -17,6 +18,19 @@
 //
 // Every purge records its selection and its time in the control log, for good. A record that one of them covers is closed
 // without a publish, also if an operator asks for it. Its timestamp decides whether it precedes the purge.
+//
+// # Republishing a selection
+//
+// Replay publishes messages from a backup, an old disk or the log, as orphans are published. A header selects the groups that receive
+// each (see group.Receives). The scope of a purge says which groups had not processed its messages. Nothing says that of a lost
+// message, so all groups receive it. The former offsets are recorded in the control log, so that no region publishes them again.
+//
+// # Erasure
+//
+// A command deletes the entries that it selects, and the delayed messages from which they were delivered. The Eraser of each node
+// then deletes its region's dead letters of them, and their records in its ledger. It finds those from the recorded deletions and
+// purges alone, so it needs no state, and a node that was down catches up. Merged views follow the deletions by themselves.
+// Finally the storage engine rewrites its files. AwaitErasure runs the same steps on all nodes at once, and waits for each.
 //
 // # Retired logs
 //

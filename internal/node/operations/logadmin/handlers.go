@@ -7,6 +7,7 @@ func (svc *Service) Register(h *api.Handlers) {
 	api.HandleOperation(h, svc.Purge)
 	api.HandleOperation(h, svc.Delete)
 	api.HandleOperation(h, svc.Republish)
+	api.HandleOperation(h, svc.Replay)
 	api.HandleOperation(h, svc.PublishMessage)
 	api.HandleOperation(h, svc.DropDead)
 	api.Handle[api.ListMessages](h, svc.Messages)

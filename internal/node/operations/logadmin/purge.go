@@ -195,7 +195,10 @@ func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report ap
 		return api.Outcome{}, err
 	}
 	scope.Before = first
-	if err := scope.record(ctx, s, svc); err != nil {
+	if err := scope.record(ctx, s, svc, log); err != nil {
+		return api.Outcome{}, err
+	}
+	if err := svc.eraseDelayedOriginals(ctx, s, log, held, op.Offsets); err != nil {
 		return api.Outcome{}, err
 	}
 	return svc.trim(ctx, s, log, held, order.Reason, gone, op.Offsets)

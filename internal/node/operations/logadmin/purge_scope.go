@@ -1,11 +1,11 @@
 package logadmin
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
-	"encoding/json"
 	"fmt"
-	"slices"
+	"math"
 	"time"
 
 	"geomq/geo"
@@ -13,8 +13,8 @@ import (
 	"geomq/geo/entry"
 	"geomq/geo/schedule"
 	"geomq/internal/admin/api"
-	"geomq/internal/node/service/ledger"
 	"geomq/internal/node/service/lifecycle"
+	"geomq/internal/node/service/logs"
 )
 
 const (
@@ -22,17 +22,78 @@ const (
 	scopeTimeout = 20 * time.Second
 	// maxScopeSubject keeps the record of a purge below the size limit of a control log.
 	maxScopeSubject = 8 << 10
+	// maxMissedBytes limits purgeScope.Missed for the same purpose, and maxMissedRanges each of its groups.
+	maxMissedBytes  = 30 << 10
+	maxMissedRanges = 16
 )
 
 // purgeScope is the selection and the time of a purge. A deletion names only the entries that its region had, so the scope is
-// kept in the control log for those that turn up in a ledger later. Exactly one of Subject, Offsets and Before is set. The JSON
-// is a subset of that of a pendingPurge.
+// kept in the control log for those that turn up in a ledger later. Exactly one of Subject, Offsets and Before is set. A
+// pendingPurge decodes as its scope.
 type purgeScope struct {
 	Stream  string     `json:"stream"`
 	Subject geo.Topic  `json:"subject,omitempty"`
 	Offsets geo.Ranges `json:"offsets,omitempty"`
 	Before  geo.Offset `json:"before,omitempty"`
 	At      time.Time  `json:"at"`
+	// First is the time of the first purge with this selection, if this one has replaced it.
+	First time.Time `json:"first,omitzero"`
+	// Missed has, for the groups of that time, offsets that include the selected ones that they had not processed.
+	Missed map[string]geo.Ranges `json:"missed,omitempty"`
+}
+
+// name identifies the purge to an operator. A purge by subject has the same name in all parts of a log.
+func (p *purgeScope) name() string {
+	selected := p.Stream
+	if id, err := geo.ParseCommitLog(p.Stream); err == nil && p.Subject != "" {
+		selected = string(id.Log)
+	}
+	sum := sha256.Sum256(fmt.Appendf(nil, "%s %s %s", selected, p.Subject, p.Offsets.List()))
+	return fmt.Sprintf("%x", sum[:4])
+}
+
+func (p *purgeScope) describe() string {
+	at := p.At.UTC().Format(time.RFC3339)
+	switch {
+	case p.Subject != "":
+		return fmt.Sprintf("the subject %s was purged at %s", p.Subject, at)
+	case p.Before > 0:
+		return fmt.Sprintf("%s was purged before offset %d, last at %s", p.Stream, p.Before, at)
+	}
+	return fmt.Sprintf("%s of %s were deleted at %s", p.Offsets.Offsets(), p.Stream, at)
+}
+
+// setMissed derives Missed from the groups' backlogs. A group passes the holes of an earlier purge that this one replaces, so what it
+// missed then is added. A group that is left out counts as having missed everything.
+func (p *purgeScope) setMissed(backlogs []logs.Need, earlier *purgeScope) {
+	selected := geo.Range{First: 1, Last: math.MaxInt64}
+	switch {
+	case p.Before > 0:
+		selected.Last = p.Before - 1
+	case len(p.Offsets) > 0:
+		selected = geo.Range{First: p.Offsets[0].First, Last: p.Offsets[len(p.Offsets)-1].Last}
+	}
+	p.Missed = map[string]geo.Ranges{}
+	size := 0
+	for _, backlog := range backlogs {
+		missed := geo.Union(p.Missed[backlog.Name], backlog.Done.Without(selected))
+		if earlier != nil {
+			before, existed := earlier.Missed[backlog.Name]
+			if !existed {
+				continue
+			}
+			missed = geo.Union(missed, before)
+		}
+		if n := len(missed); n > maxMissedRanges {
+			missed = missed.Add(geo.Range{First: missed[maxMissedRanges-1].First, Last: missed[n-1].Last})
+		}
+		size += len(backlog.Name) + len(control.Encode(missed)) + 4
+		if size > maxMissedBytes {
+			delete(p.Missed, backlog.Name) // another region of the group may have added it
+			return
+		}
+		p.Missed[backlog.Name] = missed
+	}
 }
 
 func (p *pendingPurge) scope() purgeScope {
@@ -41,22 +102,36 @@ func (p *pendingPurge) scope() purgeScope {
 
 // record writes the scope to the control log, except in a dry run. It replaces an earlier one with the same selection. Purges
 // of the oldest entries may run on a schedule, so a stream has one record for all of them, with the highest offset.
-func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, svc *Service) error {
+func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, svc *Service, log *logs.Log) error {
 	if len(p.Subject) > maxScopeSubject {
 		return fmt.Errorf("%w: the subject may have at most %d bytes", api.ErrBadRequest, maxScopeSubject)
 	}
 	if s.Dry {
 		return nil
 	}
+	if len(p.Offsets) > maxPendingRanges {
+		rest := p
+		rest.Offsets = p.Offsets[maxPendingRanges:]
+		if err := rest.record(ctx, s, svc, log); err != nil {
+			return err
+		}
+		p.Offsets = p.Offsets[:maxPendingRanges]
+	}
 	selection := sha256.Sum256(fmt.Appendf(nil, "%s %s", p.Subject, p.Offsets.List()))
 	id := fmt.Sprintf("%s/%x", p.Stream, selection[:12])
-	r := purgeRecord(control.PurgeRecorded, id, "entries of "+p.Stream+" are purged", p)
+	r := purgeRecord(control.PurgeRecorded, id, "entries of "+p.Stream+" are purged", nil)
+	var replaced *purgeScope
+	if last, _ := svc.ControlLog.Last(r.Key); last.Payload.Decode(&replaced) && replaced != nil {
+		p.First = cmp.Or(replaced.First, replaced.At)
+	}
+	p.setMissed(svc.Groups.Backlogs(log), replaced)
+	r.Payload = control.Encode(p)
 	r.Region = svc.Config.Region
 	r.Node = svc.Config.Node
 	r.At = time.Now().UTC()
 	written := svc.ControlLog.PutReliable(r, func(last control.Record, _ geo.Offset) bool {
 		var earlier purgeScope
-		return json.Unmarshal([]byte(last.Payload), &earlier) != nil || earlier.Before <= p.Before
+		return !last.Payload.Decode(&earlier) || earlier.Before <= p.Before
 	})
 	if p.Before > 0 { // this may be what frees a full disk, so it cannot wait for a write
 		return nil
@@ -83,67 +158,4 @@ func (p *purgeScope) covers(e *entry.Entry) bool {
 		return p.Subject.Matches(subject)
 	}
 	return p.Subject.Matches(string(e.Subject))
-}
-
-// erasures are the purges and deletions of one CommitLog that a node knows.
-type erasures struct {
-	purges  []purgeScope
-	deleted map[entry.Digest]bool
-}
-
-// cover reports whether an operator has removed the entry of r.
-func (x *erasures) cover(r *ledger.Record) bool {
-	var hasher entry.Hasher
-	if x.deleted[hasher.Entry(&r.Entry)] {
-		return true
-	}
-	return slices.ContainsFunc(x.purges, func(p purgeScope) bool { return p.covers(&r.Entry) })
-}
-
-// erasuresOf returns the erasures of a log, after the node has caught up with the control logs of all reachable regions.
-func (svc *Service) erasuresOf(ctx context.Context, id geo.CommitLog) (*erasures, error) {
-	if err := svc.awaitControlLogs(ctx); err != nil {
-		return nil, err
-	}
-	x := &erasures{deleted: map[entry.Digest]bool{}}
-	err := svc.ControlLogs.Read(ctx, func(r control.Record) {
-		if r.Kind != control.PurgeRecorded && r.Kind != control.PurgeRequested {
-			return
-		}
-		var p purgeScope
-		if json.Unmarshal([]byte(r.Payload), &p) == nil && p.Stream == id.Stream() {
-			x.purges = append(x.purges, p)
-		}
-	})
-	if err != nil {
-		return nil, err
-	}
-	numbered, err := svc.Store.Records.Deletions.All(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	provisional, err := svc.Store.Records.Provisional.All(ctx, id)
-	if err != nil {
-		return nil, err
-	}
-	for _, d := range slices.Concat(numbered, provisional) {
-		for _, digest := range d.Digests {
-			x.deleted[digest] = true
-		}
-	}
-	return x, nil
-}
-
-func (svc *Service) awaitControlLogs(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, scopeTimeout)
-	defer cancel()
-	select {
-	case <-svc.ControlLog.PutReliable(control.Record{}, nil): // writes nothing, once the region's own log has been recovered
-		svc.Regions.SyncDecisions(ctx)
-	case <-ctx.Done():
-	}
-	if ctx.Err() != nil {
-		return fmt.Errorf("%w: %s has not caught up with the control logs, which may record a purge: see geomq link ls", api.ErrNotReady, svc.Config.Region)
-	}
-	return nil
 }

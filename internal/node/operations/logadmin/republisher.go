@@ -2,6 +2,7 @@ package logadmin
 
 import (
 	"context"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 
 	"geomq/broker/server/wire"
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/jserr"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/ledger"
@@ -31,7 +33,8 @@ var errStays = errors.New("it stays in the ledger")
 //
 //  1. Publish a batch of entries. After a crash here they are published again, with the same keys.
 //  2. Sync the logs that received them. Otherwise a power failure could lose an entry whose record is closed.
-//  3. Close the records.
+//  3. Record their former offsets, for the report of their loss.
+//  4. Close the records.
 type republisher struct {
 	svc      *Service
 	from     ledgerStore
@@ -73,6 +76,8 @@ type logRun struct {
 	dropped map[string]bool
 	// receivers are the logs in which the current batch has entries, with their epochs.
 	receivers map[geo.CommitLog]geo.Epochs
+	// returned are the former offsets of those entries.
+	returned []geo.Offset
 }
 
 func (p *republisher) log(ctx context.Context, id geo.CommitLog, orphans []orphan) (err error) {
@@ -114,6 +119,7 @@ func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orpha
 		return err
 	}
 	run.receivers = map[geo.CommitLog]geo.Epochs{}
+	run.returned = nil
 	var closed []api.Republished
 	var failed error
 	for _, o := range orphans {
@@ -131,14 +137,8 @@ func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orpha
 	if run.dry || len(closed) == 0 {
 		return failed
 	}
-	for id := range run.receivers {
-		held, err := run.svc.Store.Lookup(ctx, id)
-		if err == nil {
-			err = held.Flush(ctx)
-		}
-		if err != nil {
-			return err
-		}
+	if err := run.finish(ctx, log, "", run.returned); err != nil {
+		return err
 	}
 	if err := run.from.MarkAll(ctx, marksOf(closed)); err != nil {
 		return err
@@ -148,6 +148,29 @@ func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orpha
 		run.progress(uint64(len(run.closed)))
 	}
 	return failed
+}
+
+// finish syncs the receivers, and records that the messages at some offsets of a log have been published again.
+func (run *logRun) finish(ctx context.Context, log geo.CommitLog, audience string, offsets []geo.Offset) error {
+	for id := range run.receivers {
+		held, err := run.svc.Store.Lookup(ctx, id)
+		if err == nil {
+			err = held.Flush(ctx)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	if len(offsets) == 0 {
+		return nil
+	}
+	slices.Sort(offsets)
+	payload := control.Encode(control.Republished{Stream: log.Stream(), Group: audience, Offsets: geo.RangesOf(slices.Compact(offsets))})
+	_, err := run.svc.RecordReliably(ctx, control.Record{
+		Kind: control.LogRepublished, Key: fmt.Sprintf("%s/%x", control.LogRepublished, sha256.Sum256([]byte(payload))),
+		Text: fmt.Sprintf("entries of %s were republished", log), Payload: payload,
+	})
+	return err
 }
 
 // one publishes an entry if it needs that, and returns the mark for its record.
@@ -192,6 +215,7 @@ func (run *logRun) one(ctx context.Context, id string) (api.Republished, error) 
 	if again.As, err = run.name(ctx, at); err != nil {
 		return again, err
 	}
+	run.returned = append(run.returned, r.Entry.Offset)
 	if again.Duplicate {
 		run.resent++
 	} else {

@@ -6,6 +6,8 @@ import (
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/geo/entry"
+	"geomq/geo/group"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 	"geomq/internal/node/service/peers"
@@ -22,6 +24,8 @@ type Deps struct {
 
 	ControlLogs ControlLogs
 	Delayed     Delayed
+	DeadLetters DeadLetters
+	Groups      Groups
 }
 
 // ControlLogs provides the node's copies of all control logs.
@@ -36,6 +40,20 @@ type Delayed interface {
 	Settled(record []byte, origin geo.Region) []geo.Offset
 	// Dropped returns the messages that a record shows as dropped, in the form of the header schedule.Origin.
 	Dropped(record []byte) []string
+}
+
+// Groups provides the consumer groups.
+type Groups interface {
+	// Definition returns the named definition, or nil.
+	Definition(name string) *group.Definition
+	// Backlogs returns what each durable group has yet to process of a log, in the order of their names.
+	Backlogs(*logs.Log) []logs.Need
+}
+
+// DeadLetters decodes the entries of a dead-letter log.
+type DeadLetters interface {
+	// Original returns the position of a letter's original, such as "ORDERS@us-east/17", and its subject.
+	Original(letter *entry.Entry) (position, subject string)
 }
 
 // Node is the part of a node that a Service uses.

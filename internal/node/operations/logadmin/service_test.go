@@ -13,6 +13,7 @@ import (
 	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/geo/group"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/checkpoint"
@@ -74,8 +75,24 @@ type openControlLog struct {
 	node *testNode
 }
 
+func (c openControlLog) Last(key string) (control.Record, bool) {
+	if at := slices.IndexFunc(c.node.events, func(e control.Record) bool { return e.Key == key }); at >= 0 {
+		return c.node.events[at], true
+	}
+	return control.Record{}, true
+}
+
+// noGroups is a deployment without consumer groups.
+type noGroups struct{}
+
+func (noGroups) Definition(string) *group.Definition { return nil }
+func (noGroups) Backlogs(*logs.Log) []logs.Need      { return nil }
+
 func (c openControlLog) PutReliable(r control.Record, permit func(control.Record, geo.Offset) bool) <-chan struct{} {
 	at := slices.IndexFunc(c.node.events, func(e control.Record) bool { return e.Key == r.Key })
+	if permit == nil {
+		permit = func(control.Record, geo.Offset) bool { return true }
+	}
 	switch {
 	case r.Key == "":
 	case at < 0 && permit(control.Record{}, 0):
@@ -115,7 +132,7 @@ func newTestNode(t *testing.T) *testNode {
 	n.log.SetStream(must.Get(b.OpenOrigin(ctx, logdef.LogConfig{ID: orders, Topics: log.Topics}))(t))
 	n.log.Leads.Store(true)
 	n.log.Update(func(s *logs.State) { s.Open = true })
-	n.svc = New(Deps{Node: n, Workers: n, Queues: n, Regions: n, Pending: &PendingPurges{}, ControlLogs: n, Shared: &service.Shared{
+	n.svc = New(Deps{Node: n, Workers: n, Queues: n, Regions: n, Pending: &PendingPurges{}, ControlLogs: n, Groups: noGroups{}, Shared: &service.Shared{
 		Config: cfg, Broker: b, Store: store, Role: logs.StandaloneRole{}, ControlLog: openControlLog{node: n}, Log: slog.New(slog.DiscardHandler),
 		Membership: testkit.FixedMembership{}, Features: &lifecycle.Registry{Events: n},
 		Configured: logs.Configured{Logs: func() []configs.Log { return cfg.Logs }, Implicit: func() []configs.Log { return nil }},

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"geomq/geo/control"
+	"geomq/internal/admin/api"
 	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/sys"
 )
@@ -48,7 +49,7 @@ func (t *Tracker) reportClientStreams(ctx context.Context) error {
 		err := t.record(ctx, control.Record{
 			Kind: control.ClientStreamsLost, Key: fmt.Sprintf("%s/%s/%s", control.ClientStreamsLost, t.Config.Node, t.Boot),
 			Text: fmt.Sprintf("Node %s has the only replica of the clients' streams %s, and %s. They may lack messages, and reuse their sequences. A backup may have them.",
-				t.Config.Node, abbreviate(names), why),
+				t.Config.Node, api.Abbreviate(names), why),
 			Payload: control.PossibleLoss,
 		})
 		if err != nil {

@@ -7,5 +7,8 @@
 // Every node reads all control logs at each start, and these records never expire. A report is therefore visible in all
 // regions, also while its own is down, and survives the loss of any disk once it has been replicated.
 //
+// Losses presents the reports of one region at about one time as an incident, with the offsets that its epochs have skipped. The
+// control.LogRepublished records say which of their messages have returned.
+//
 // All methods are safe for concurrent use.
 package losses

@@ -11,8 +11,11 @@ import (
 	"geomq/internal/node/service/lifecycle"
 )
 
-// Register adds the operation of this package to h.
-func (t *Tracker) Register(h *api.Handlers) { api.HandleOperation(h, t.AcceptLoss) }
+// Register adds the operation and the query of this package to h.
+func (t *Tracker) Register(h *api.Handlers) {
+	api.HandleOperation(h, t.AcceptLoss)
+	api.Handle[api.ListLosses](h, t.Losses)
+}
 
 // AcceptLoss handles an api.AcceptLossRequest.
 func (t *Tracker) AcceptLoss(ctx context.Context, op api.AcceptLossRequest, report api.Report) (api.Outcome, error) {
@@ -37,7 +40,7 @@ func (t *Tracker) AcceptLoss(ctx context.Context, op api.AcceptLossRequest, repo
 	if op.DryRun {
 		verb = "would be"
 	}
-	return api.Outcome{Text: fmt.Sprintf("the possible loss of messages of %s %s accepted", abbreviate(subjects), verb)}, nil
+	return api.Outcome{Text: fmt.Sprintf("the possible loss of messages of %s %s accepted", api.Abbreviate(subjects), verb)}, nil
 }
 
 // accept records the acceptance of one report, and waits until it is on disk.
@@ -50,17 +53,9 @@ func (t *Tracker) accept(ctx context.Context, loss control.Record, reason string
 
 // record writes an event, and applies it without waiting for the control log's follower.
 func (t *Tracker) record(ctx context.Context, r control.Record) error {
-	r.Region = t.Config.Region
-	r.Node = t.Config.Node
-	r.At = time.Now().UTC()
-	if _, err := r.Encode(); err != nil {
-		return fmt.Errorf("%w: %w", api.ErrRefused, err)
-	}
-	select {
-	case <-t.ControlLog.PutReliable(r, nil):
+	r, err := t.RecordReliably(ctx, r)
+	if err == nil {
 		t.Read(r)
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
 	}
+	return err
 }

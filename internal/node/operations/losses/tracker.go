@@ -5,7 +5,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"slices"
-	"strings"
 	"sync"
 
 	"geomq/geo"
@@ -14,16 +13,16 @@ import (
 	"geomq/internal/node/service"
 )
 
-// maxNamed limits the logs or streams that a message names.
-const maxNamed = 5
-
 // Tracker knows the possible losses of all regions.
 type Tracker struct {
 	*service.Shared
+	groups Groups
 
 	mu       sync.Mutex // guards the fields below
 	reports  map[reportKey]control.Record
 	accepted map[string]bool // by acceptanceKey; an acceptance may be read before its report
+	// republished has the former offsets of the messages that have returned to their logs, by stream.
+	republished map[string]geo.Ranges
 }
 
 type reportKey struct {
@@ -32,8 +31,11 @@ type reportKey struct {
 }
 
 // New returns a Tracker that knows no loss.
-func New(shared *service.Shared) *Tracker {
-	return &Tracker{Shared: shared, reports: map[reportKey]control.Record{}, accepted: map[string]bool{}}
+func New(shared *service.Shared, groups Groups) *Tracker {
+	return &Tracker{
+		Shared: shared, groups: groups,
+		reports: map[reportKey]control.Record{}, accepted: map[string]bool{}, republished: map[string]geo.Ranges{},
+	}
 }
 
 // Read takes the next record of a region's control log.
@@ -43,11 +45,22 @@ func (t *Tracker) Read(r control.Record) {
 	switch {
 	case r.Kind == control.LossAccepted:
 		t.accepted[r.Key] = true
+	case r.Kind == control.LogRepublished:
+		var again control.Republished
+		if r.Payload.Decode(&again) && again.Group == "" {
+			t.republished[again.Stream] = geo.Union(t.republished[again.Stream], again.Offsets)
+		}
 	case r.Payload == control.PossibleLoss:
 		t.reports[reportKey{r.Region, r.Key}] = r
 	default:
 		delete(t.reports, reportKey{r.Region, r.Key}) // the event that a report had presumed lost has arrived after all
 	}
+}
+
+func (t *Tracker) republishedOf(stream string) geo.Ranges {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.republished[stream]
 }
 
 // acceptanceKey identifies a report. It includes the time, because a region that was restored can repeat an epoch's number.
@@ -80,8 +93,8 @@ func (t *Tracker) Problems() (problems []api.Problem) {
 		subjects[r.Region] = append(subjects[r.Region], subjectOf(r))
 	}
 	for _, region := range slices.Compact(regions) {
-		text := fmt.Sprintf("%s may have lost acknowledged messages of %s; for the details, and to accept that: geomq log accept-loss --region %[1]s",
-			region, abbreviate(subjects[region]))
+		text := fmt.Sprintf("%s may have lost acknowledged messages of %s; see geomq log losses, and to accept that: geomq log accept-loss --region %[1]s",
+			region, api.Abbreviate(subjects[region]))
 		problems = append(problems, api.Problem{Kind: api.ProblemLoss, Grave: true, Region: region, Text: text})
 	}
 	return problems
@@ -100,11 +113,7 @@ func subjectOf(report control.Record) string {
 	return report.Log
 }
 
-// abbreviate lists the first distinct names in sorted order, and counts the others.
-func abbreviate(names []string) string {
-	names = slices.Compact(slices.Sorted(slices.Values(names)))
-	if len(names) <= maxNamed {
-		return strings.Join(names, ", ")
-	}
-	return fmt.Sprintf("%s and %d more", strings.Join(names[:maxNamed], ", "), len(names)-maxNamed)
+// HasOpenReport implements logadmin.Losses.
+func (t *Tracker) HasOpenReport(region geo.Region) bool {
+	return slices.ContainsFunc(t.unaccepted(), func(r control.Record) bool { return r.Region == region })
 }

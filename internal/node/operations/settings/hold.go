@@ -31,7 +31,7 @@ func keptLogs(cfg *configs.Config) api.KeptLogs {
 		}
 		kept[log.Name] = api.KeptLog{
 			Topics: log.Topics, View: log.View, Copies: log.Copies,
-			MaxAge: log.Retention.MaxAge, MaxBytes: int64(log.Retention.MaxBytes), MaxEntries: log.Retention.MaxEntries,
+			MaxAge: log.Retention.MaxAge, MaxBytes: int64(log.Retention.MaxBytes), MaxEntries: log.Retention.MaxEntries, Hard: log.Retention.Hard,
 		}
 	}
 	return kept
@@ -81,6 +81,7 @@ func keepMore(cfg *configs.Config, log *configs.Log, other api.KeptLog) (fields 
 	log.Retention.MaxAge = geo.HigherLimit(log.Retention.MaxAge, other.MaxAge)
 	log.Retention.MaxBytes = geo.HigherLimit(log.Retention.MaxBytes, configs.Bytes(other.MaxBytes))
 	log.Retention.MaxEntries = geo.HigherLimit(log.Retention.MaxEntries, other.MaxEntries)
+	log.Retention.Hard = log.Retention.Hard && other.Hard
 	if log.Retention != before.Retention {
 		fields = append(fields, "retention")
 	}

@@ -101,8 +101,11 @@ func (c *Collector) configured(l *Log) api.Log {
 		Log: l.ID.Log, Queue: l.Queue.Label(), Origin: l.ID.Origin, Region: c.Config.Region, Role: role,
 		Stream: l.ID.Stream(), Topics: l.Current().Topics, Regions: l.Regions(), NoOrigin: l.NoOrigin(), First: 1,
 		Mode: string(l.Config.Mode), Flush: string(c.Configured.FlushOf(l.Config)), Replicas: c.Configured.CopiesOf(l.Config),
-		State:     api.LogWaiting,
-		Retention: api.Retention{MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries},
+		State: api.LogWaiting,
+		Retention: api.Retention{
+			MaxAgeSeconds: l.Config.Retention.MaxAge.Seconds(), MaxBytes: uint64(l.Config.Retention.MaxBytes), MaxEntries: l.Config.Retention.MaxEntries,
+			Hard: l.Config.Retention.Hard,
+		},
 	}
 }
 

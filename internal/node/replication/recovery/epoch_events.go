@@ -13,7 +13,7 @@ import (
 
 // reportEpoch records the event of a new epoch, with the possible loss before it.
 func (rec *recovery) reportEpoch(step machine.NewEpoch) {
-	event := logs.EpochEvent(rec.origin.ID, step.Epoch, step.String())
+	event := logs.EpochEvent(rec.origin.ID, step.Epoch, step.String(), step.Used...)
 	if rec.mayHaveLostMessages(step) {
 		event.Payload = control.PossibleLoss
 	}

@@ -186,3 +186,15 @@ func (d *DataDir) Settle(log geo.CommitLog, end geo.Offset) error {
 	}
 	return d.Checkpoints.Seen(log.Stream(), end, 0)
 }
+
+// DamagedDir has the original files of the JetStream streams that were repaired, by stream.
+const DamagedDir = "damaged"
+
+// RepairedOriginals lists those in a data directory.
+func RepairedOriginals(dir string) (paths []string) {
+	entries, _ := os.ReadDir(filepath.Join(dir, DamagedDir)) // usually absent
+	for _, entry := range entries {
+		paths = append(paths, filepath.Join(dir, DamagedDir, entry.Name()))
+	}
+	return paths
+}

@@ -24,6 +24,9 @@ func RecordBackup(dir string, from time.Time, ceilings map[geo.CommitLog]geo.Off
 	return nil
 }
 
+// RestoredMark is marked as unclean in a directory that was restored from a backup. It is not a valid name of a stream.
+const RestoredMark = "restored backup"
+
 // recordRestore records at a start that the directory is a copy, or was restored from a backup.
 func recordRestore(marker *Marker, checkpoints *Checkpoints) error {
 	previous := marker.Previous()
@@ -48,6 +51,7 @@ func recordRestore(marker *Marker, checkpoints *Checkpoints) error {
 	}
 	// A new broker trusts the other brokers of its cluster, but those of a restored cluster are all new.
 	return marker.change(func(r *record) {
+		r.UncleanLogs[RestoredMark] = "it was restored from a backup"
 		for _, stream := range restored {
 			r.UncleanLogs[stream] = "it was restored from a backup"
 		}

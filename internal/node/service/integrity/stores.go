@@ -11,6 +11,7 @@ import (
 
 	"geomq/broker/server/datadir"
 	"geomq/geo"
+	"geomq/internal/node/service/checkpoint"
 	"geomq/internal/sys"
 )
 
@@ -127,7 +128,9 @@ func (c *Checker) repairStore(store datadir.Store, damage datadir.Damage) error 
 	return store.Truncate(damage)
 }
 
-func (c *Checker) damagedDir(name string) string { return filepath.Join(c.cfg.Data, "damaged", name) }
+func (c *Checker) damagedDir(name string) string {
+	return filepath.Join(c.cfg.Data, checkpoint.DamagedDir, name)
+}
 
 // setAside moves or links a store's files to the directory "damaged", where they replace those of an earlier repair.
 func (c *Checker) setAside(store datadir.Store, transfer func(from, to string) error) error {

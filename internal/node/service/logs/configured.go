@@ -75,9 +75,10 @@ func (c Configured) Copies(name geo.LogName) int {
 	return 1
 }
 
-// CopiesOf returns how many brokers of this region store a log with the given settings.
+// CopiesOf returns how many brokers of this region store a log with the given settings. A master and its slave each have
+// their own broker, and so one copy.
 func (c Configured) CopiesOf(log configs.Log) int {
-	if log.Mode != configs.ModeSync {
+	if log.Mode != configs.ModeSync || c.Broker.Elects() {
 		return 1
 	}
 	return cmp.Or(log.Copies, c.Broker.Copies())

@@ -17,6 +17,7 @@ const (
 	GateDuplicate                   // a duplicate of this node holds the logs
 	GateDisk                        // the disk is full
 	GateReplicas                    // too few replicas are in sync
+	GateRetention                   // messages that retention must keep would fill a disk
 	reasons
 )
 

@@ -148,11 +148,12 @@ func (l *Log) Key(kind control.Kind) string {
 	return string(kind) + "/" + l.ID.Stream() + "/" + string(l.Region)
 }
 
-// EpochEvent returns the event that reports a new epoch of a region's own log.
-func EpochEvent(log geo.CommitLog, epoch geo.Epoch, text string) control.Record {
+// EpochEvent returns the event that reports a new epoch of a region's own log, and the offsets that are known to have had messages before it.
+func EpochEvent(log geo.CommitLog, epoch geo.Epoch, text string, lost ...geo.Range) control.Record {
 	return control.Record{
 		Kind: control.LogEpoch, Key: fmt.Sprintf("%s/%s/%s/%d", control.LogEpoch, log.Stream(), log.Origin, epoch.Number),
 		Log: log.Stream(), Epoch: epoch.Number, Offset: epoch.First - 1, Text: text,
+		Gap: control.Encode(control.Gap{Skipped: geo.Range{First: epoch.PrevEnd + 1, Last: epoch.First - 1}, Lost: lost}),
 	}
 }
 

@@ -155,7 +155,7 @@ func (r record) refusal(cfg *configs.Config) string {
 
 // keepsLess reports whether any limit of a is lower than that of b.
 func keepsLess(a, b configs.Retention) bool {
-	return lower(a.MaxAge, b.MaxAge) || lower(a.MaxBytes, b.MaxBytes) || lower(a.MaxEntries, b.MaxEntries)
+	return lower(a.MaxAge, b.MaxAge) || lower(a.MaxBytes, b.MaxBytes) || lower(a.MaxEntries, b.MaxEntries) || (a.Hard && !b.Hard)
 }
 
 // lower compares two limits, for which 0 means none.

@@ -60,6 +60,8 @@ type (
 		// empty.
 		Missing geo.Ranges
 		Lost    Lost
+		// Used are the first of the missing offsets that are known to have had entries.
+		Used geo.Ranges
 		// Nowhere are the offsets in the middle of the log that this recovery wrote off. Lost includes them.
 		Nowhere geo.Ranges
 		// Why is the reason for the new epoch.

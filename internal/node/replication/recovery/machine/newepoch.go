@@ -26,8 +26,23 @@ func (m *Machine) newEpoch() NewEpoch {
 		Missing: table.Skipped().Without(geo.Range{First: m.own.Last + 1, Last: epoch.First - 1}),
 		Lost:    m.count(), Nowhere: m.holes.nowhere, Why: m.why(),
 	}
+	decision.Used = m.used(decision)
 	decision.description = m.describeNewEpoch(decision)
 	return decision
+}
+
+// maxUsedRanges keeps the event of an epoch within the size limit of a record.
+const maxUsedRanges = 1000
+
+// used returns NewEpoch.Used. The origin's checkpoint, or its last heartbeat, shows how far the previous epoch went at least.
+func (m *Machine) used(d NewEpoch) geo.Ranges {
+	last := d.Epoch.PrevEnd + geo.Offset(d.Lost.AtLeast-min(d.Lost.AtLeast, d.Nowhere.Len()))
+	if h := m.latestHeartbeat(); h != nil {
+		last = max(last, h.heartbeat.Last, h.heartbeat.Queried)
+	}
+	tail := geo.Range{First: d.Epoch.PrevEnd + 1, Last: min(last, d.Epoch.First-1)}
+	used := geo.Union(d.Nowhere, d.Missing).Add(tail)
+	return used[:min(len(used), maxUsedRanges)]
 }
 
 // dropIncomplete marks holders as diverged if their epochs depend on entries that could not be fetched. Adopting their

@@ -1,12 +1,14 @@
 package replication
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"maps"
 
 	"geomq/geo"
 	"geomq/geo/control"
+	"geomq/geo/wan"
 	"geomq/internal/node/service"
 	"geomq/internal/node/service/logs"
 )
@@ -23,7 +25,25 @@ type replicaEnds struct {
 }
 
 func newReplicaEnds(log *logs.Log, controlLog service.ControlLog) *replicaEnds {
-	return &replicaEnds{log: log, controlLog: controlLog, caughtUp: controlLog.PutReliable(control.Record{}, nil)}
+	e := &replicaEnds{log: log, controlLog: controlLog}
+	if log.IsOrigin() {
+		e.caughtUp = controlLog.PutReliable(control.Record{}, nil)
+	} else {
+		e.stored = map[geo.Region]geo.Offset{} // a replica's record is its backlogRecord
+	}
+	return e
+}
+
+// poll returns the last offsets of the regions that respond.
+func (e *replicaEnds) poll(ctx context.Context, regions []geo.Region) map[geo.Region]geo.Offset {
+	ctx, cancel := wan.WithTimeout(ctx, logs.QueryTimeout, e.log.Querier, regions...)
+	defer cancel()
+	replies, _ := e.log.QueryAll(ctx, regions)
+	ends := map[geo.Region]geo.Offset{}
+	for region, state := range replies {
+		ends[region] = state.Extent.Last
+	}
+	return ends
 }
 
 // update takes the replies of some of the regions. Any other keeps its last known offset, or 0 if it never had one.
@@ -69,7 +89,23 @@ func (e *replicaEnds) store(step uint64) {
 		distance := max(end, e.stored[region]) - min(end, e.stored[region])
 		moved = moved || uint64(distance) > step
 	}
-	if !moved || e.stored == nil {
+	if moved {
+		e.write()
+	}
+}
+
+// storeSilent records the offsets if that of a region without a reply has changed.
+func (e *replicaEnds) storeSilent(replies map[geo.Region]geo.Offset) {
+	for region, end := range e.current {
+		if _, replied := replies[region]; !replied && end != e.stored[region] {
+			e.write()
+			return
+		}
+	}
+}
+
+func (e *replicaEnds) write() {
+	if e.stored == nil || !e.log.IsOrigin() {
 		return
 	}
 	e.stored = maps.Clone(e.current)

@@ -1,0 +1,273 @@
+package logadmin
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+	"time"
+
+	"geomq/geo"
+	"geomq/geo/entry"
+	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/node/service/ledger"
+	"geomq/internal/node/service/lifecycle"
+	"geomq/internal/node/service/logs"
+	"geomq/internal/sys"
+)
+
+// maxClockSkew is the margin for comparing the time of a purge with that of its deletions.
+const maxClockSkew = time.Minute
+
+// replayBatch republishes entries of one part. The order of its steps matters:
+//
+//  1. Publish the entries, each with an ID that a repetition would give it too.
+//  2. Sync the logs that received them.
+//  3. Record their offsets in the control log. Before that, only the IDs prevent duplicates.
+type replayBatch struct {
+	*replay
+	publisher *logRun
+	log       *logs.Log
+	held      logs.Stored
+	extent    geo.Extent
+	erased    *erasures
+	// done are the offsets that were republished before, and present those of the batch at which the log has an entry.
+	done, present geo.Ranges
+	groups        []logs.Need
+	published     []geo.Offset
+}
+
+func (r *replay) batch(ctx context.Context, log *logs.Log, entries []entry.Entry) error {
+	if len(entries) == 0 {
+		return nil
+	}
+	if !sys.Poll(ctx, purgePollInterval, r.svc.purging.TryLock) { // see logRun.batch
+		return context.Cause(ctx)
+	}
+	defer r.svc.purging.Unlock()
+	b, err := r.newBatch(ctx, log, entries)
+	if err != nil {
+		return err
+	}
+	if b.publisher.conn, err = dial(ctx, r.svc.Broker.Plain(connectionName)); err != nil {
+		return err
+	}
+	defer b.publisher.conn.Close()
+	var failed error
+	for i := 0; i < len(entries) && failed == nil; i++ {
+		if err := b.one(ctx, &entries[i]); err != nil {
+			failed = fmt.Errorf("offset %d of %s: %v", entries[i].Offset, log.ID, err) // not a refusal, because others were published
+		}
+	}
+	r.progress(r.counts.Published)
+	if r.op.DryRun {
+		return failed
+	}
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), scopeTimeout)
+	defer cancel()
+	return errors.Join(failed, b.publisher.finish(ctx, log.ID, r.audience(), b.published))
+}
+
+// audience names the only group, so that one which is created again counts as another.
+func (r *replay) audience() string {
+	if r.only == nil {
+		return ""
+	}
+	return fmt.Sprintf("%s@%d", r.only.Name, r.only.Life)
+}
+
+func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.Entry) (b *replayBatch, err error) {
+	svc := r.svc
+	b = &replayBatch{replay: r, log: log, groups: slices.CompactFunc(svc.Groups.Backlogs(log), func(a, b logs.Need) bool { return a.Name == b.Name })}
+	if b.erased, err = svc.erasuresOf(ctx, log.ID); err != nil {
+		return nil, err
+	}
+	b.done = b.erased.republished[r.audience()]
+	if b.held, b.extent, err = lifecycle.Lookup(ctx, log); err != nil {
+		return nil, err
+	}
+	if log.IsOwn() && log.Leads.Load() && !log.Opened() {
+		return nil, fmt.Errorf("%w: %s is not open yet%s", api.ErrNotReady, log.ID, svc.unopened(log))
+	}
+	hull := geo.Range{First: math.MaxInt64}
+	var lost []orphan
+	for i := range entries {
+		hull.First = min(hull.First, entries[i].Offset)
+		hull.Last = max(hull.Last, entries[i].Offset)
+		if record := b.recordOf(&entries[i]); r.only == nil && b.isLost(entries[i].Offset) {
+			lost = append(lost, orphanOf(record))
+		}
+	}
+	if b.extent.Entries > 0 {
+		if b.present, err = b.held.Present(ctx, hull.Intersect(b.extent.Range())); err != nil {
+			return nil, err
+		}
+	}
+	b.publisher = &logRun{republisher: &republisher{svc: svc}, receivers: map[geo.CommitLog]geo.Epochs{}}
+	if len(lost) > 0 {
+		b.publisher.copies, err = svc.findCopies(ctx, log.ID, lost)
+	}
+	return b, err
+}
+
+// isLost reports whether the log has skipped an offset, has recorded its loss, or has yet to get it from its origin.
+func (b *replayBatch) isLost(offset geo.Offset) bool {
+	return offset > b.extent.Last || b.extent.Epochs.Skipped().Contains(offset) || b.erased.lost.Contains(offset)
+}
+
+// recordOf returns e as the ledger would have stored it.
+func (b *replayBatch) recordOf(e *entry.Entry) *ledger.Record {
+	r := &ledger.Record{Log: b.log.ID, Epoch: 1, Entry: *e}
+	for _, epoch := range b.extent.Epochs {
+		if epoch.First <= e.Offset {
+			r.Epoch = epoch.Number
+		}
+	}
+	r.ID = fmt.Sprintf("%s/%d/%d", r.Log, r.Epoch, e.Offset)
+	return r
+}
+
+func (b *replayBatch) one(ctx context.Context, e *entry.Entry) error {
+	// An earlier republish made this copy for one group. Its original is selected too.
+	isCopy := b.only != nil && len(entry.Value(e.Header, group.OnlyHeader)) > 0
+	if isCopy || (b.only != nil && !b.only.Filter().Matches(string(e.Subject))) {
+		return nil
+	}
+	record := b.recordOf(e)
+	isPresent := b.present.Contains(e.Offset)
+	deletions := b.erased.deletionsOf(e, isPresent)
+	switch {
+	case b.done.Contains(e.Offset):
+		b.counts.Repeated++
+	case b.skips(deletions):
+	case b.only != nil:
+		return b.publish(ctx, readdressed(record, b.audience(), group.OnlyHeader, b.only.Name))
+	case isPresent:
+		b.counts.Present++
+	case b.isLost(e.Offset):
+		return b.rescue(ctx, record)
+	case len(deletions) > 0:
+		return b.publish(ctx, readdressed(record, "", group.ExceptHeader, strings.Join(b.processedBy(e, deletions), " ")))
+	case e.Offset < b.extent.First:
+		b.counts.Expired++
+	default:
+		return errors.New("it is damaged in the log: wait for its repair, or record its loss as geomq status says, and repeat the command")
+	}
+	return nil
+}
+
+// skips reports whether some of a message's deletions are not named, and counts it for those.
+func (b *replayBatch) skips(deletions []purgeScope) (skipped bool) {
+	counted := map[string]bool{}
+	for _, d := range deletions {
+		if name := d.name(); !slices.Contains(b.op.Undo, name) && !counted[name] {
+			counted[name] = true
+			b.counts.AddDeleted(name, api.SkippedDeletion{Text: d.describe(), Messages: 1})
+		}
+	}
+	return len(counted) > 0
+}
+
+// processedBy returns the groups that had processed a message before any of its deletions.
+func (b *replayBatch) processedBy(e *entry.Entry, deletions []purgeScope) (names []string) {
+	for _, g := range b.groups {
+		mayHaveMissed := func(d purgeScope) bool {
+			missed, known := d.Missed[g.Name]
+			return !known || missed.Contains(e.Offset)
+		}
+		if g.Topics.Matches(string(e.Subject)) && !slices.ContainsFunc(deletions, mayHaveMissed) {
+			names = append(names, g.Name)
+		}
+	}
+	return names
+}
+
+// rescue publishes a lost message as an orphan would be, unless its producer has resent it.
+func (b *replayBatch) rescue(ctx context.Context, r *ledger.Record) error {
+	_, resent, err := b.svc.firstCopy(ctx, r, b.publisher.copies[r.Key()])
+	if err != nil {
+		return err
+	}
+	if !resent {
+		return b.publish(ctx, r)
+	}
+	b.counts.Repeated++
+	b.published = append(b.published, r.Entry.Offset)
+	return nil
+}
+
+func (b *replayBatch) publish(ctx context.Context, r *ledger.Record) error {
+	if !b.op.DryRun {
+		at, duplicate, err := b.publisher.publish(ctx, r)
+		if err == nil {
+			_, err = b.publisher.name(ctx, at)
+		}
+		if err != nil {
+			return err
+		}
+		b.published = append(b.published, r.Entry.Offset)
+		if duplicate {
+			b.counts.Repeated++
+			return nil
+		}
+	}
+	b.counts.Published++
+	for _, g := range b.groups {
+		if g.Topics.Matches(string(r.Entry.Subject)) && group.Receives(g.Name, r.Entry.Header) {
+			b.counts.AddToGroup(g.Name, 1)
+		}
+	}
+	return nil
+}
+
+// readdressed returns r with a header that selects groups, unless names is empty. It gets a new ID, because brokers and groups remember
+// the old one, and the producer's ID moves to entry.ProducersID.
+func readdressed(r *ledger.Record, audience, selector, names string) *ledger.Record {
+	var header []byte
+	for line := range bytes.SplitAfterSeq(r.Entry.Header, []byte("\n")) {
+		switch name, _, _ := bytes.Cut(line, []byte(":")); string(name) {
+		case entry.MessageID, entry.Republished, group.ExceptHeader:
+		default:
+			header = append(header, line...)
+		}
+	}
+	if id := entry.Value(r.Entry.Header, entry.MessageID); len(id) > 0 {
+		header = withHeader(header, entry.ProducersID, string(id), math.MaxInt)
+	}
+	if names != "" {
+		header = withHeader(header, selector, names, math.MaxInt)
+	}
+	r.Entry.Header = withHeader(header, entry.MessageID, strings.TrimSuffix("republished/"+r.ID+"/"+audience, "/"), math.MaxInt)
+	return r
+}
+
+// deletionsOf returns the operations that have removed a message, or would have if its region had held it. One of release 0.5.0
+// recorded no scope.
+func (x *erasures) deletionsOf(e *entry.Entry, isPresent bool) (deletions []purgeScope) {
+	if isPresent {
+		return nil
+	}
+	for _, p := range x.purges {
+		if p.covers(e) {
+			deletions = append(deletions, p)
+		}
+	}
+	for _, d := range x.deletions {
+		if d.Block != geo.BlockOf(e.Offset) || !slices.Contains(d.Offsets, e.Offset) {
+			continue
+		}
+		explains := func(p purgeScope) bool {
+			isEarlier := cmp.Or(p.First, p.At).Before(d.When().Add(maxClockSkew))
+			return len(p.Offsets) > 0 || (p.Subject != "" && isEarlier)
+		}
+		if !slices.ContainsFunc(deletions, explains) {
+			deletions = append(deletions, purgeScope{Stream: x.stream, Offsets: geo.RangesOf(d.Offsets), At: d.When()})
+		}
+	}
+	return deletions
+}

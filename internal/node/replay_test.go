@@ -1,0 +1,143 @@
+package node_test
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"testing"
+
+	"geomq/geo"
+	"geomq/geo/group"
+	"geomq/internal/admin/api"
+	"geomq/internal/admin/apiclient"
+	"geomq/internal/testkit"
+	"geomq/internal/testkit/must"
+)
+
+// replayOf returns a request for all entries that a node has of the part orders.
+func (w *deployment) replayOf(at geo.Region) api.ReplayRequest {
+	op := api.ReplayRequest{Log: orders.Stream()}
+	for _, e := range w.held(at) {
+		op.Entries = append(op.Entries, api.ReplayEntry{Offset: e.Offset, Time: e.Time, Subject: e.Subject, Header: e.Header, Body: e.Body})
+	}
+	return op
+}
+
+// processes has a group acknowledge its next messages of a part, whose bodies must have these numbers.
+func (w *deployment) processes(at geo.Region, stream, name string, want ...int) {
+	w.t.Helper()
+	js := w.client(at)
+	for _, number := range want {
+		m := w.nextMessage(js, stream, name)
+		if got := string(m.Data()); got != fmt.Sprint("message ", number) {
+			w.t.Fatalf("%s received %q, want message %d", name, got, number)
+		}
+		must.NoError(w.t, m.DoubleAck(w.t.Context()))
+	}
+}
+
+func TestWrongPurgeIsUndoneForTheGroupsThatMissedIt(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	for _, name := range []string{"FAST", "SLOW"} {
+		must.NoError(t, w.createGroup("us-east", api.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once}))
+	}
+	w.publish(w.client("us-east"), 5)
+	backup := w.replayOf("us-east")
+	w.processes("us-east", orders.Stream(), "FAST", 0, 1, 2, 3, 4)
+	w.processes("us-east", orders.Stream(), "SLOW", 0, 1)
+	w.awaitGroupPart("us-east", "FAST", func(p api.GroupPart) bool { return p.Floor == 5 })
+	w.awaitGroupPart("us-east", "SLOW", func(p api.GroupPart) bool { return p.Floor == 2 })
+	if got := w.mustExecute("us-east", backup).Replayed; got.Published != 0 || got.Present != 5 {
+		t.Errorf("before the purge: %+v", got)
+	}
+
+	w.mustExecute("us-east", api.PurgeRequest{Log: orders.Stream(), Subject: "orders.created.3"}) // a customer's erasure
+	w.mustExecute("us-east", api.PurgeRequest{Log: orders.Stream(), Subject: "orders.>"})
+	skipped := w.mustExecute("us-east", backup).Replayed
+	for name, d := range skipped.Deleted {
+		if strings.Contains(d.Text, "orders.> was purged") && d.Messages == 5 {
+			backup.Undo = append(backup.Undo, name)
+		}
+	}
+	if skipped.Published != 0 || len(skipped.Deleted) != 2 || len(backup.Undo) != 1 {
+		t.Fatalf("without naming a deletion: %+v", skipped)
+	}
+
+	plan := backup
+	plan.DryRun = true
+	for _, op := range []api.ReplayRequest{plan, backup} {
+		if got := w.mustExecute("us-east", op).Replayed; got.Published != 4 || !maps.Equal(got.Groups, map[string]uint64{"SLOW": 2}) {
+			t.Errorf("with dry run %t: %+v", op.DryRun, got)
+		}
+	}
+	w.awaitBodies("eu-west", orders, "message 0", "message 1", "message 2", "message 4")
+	w.processes("us-east", orders.Stream(), "SLOW", 2, 4)
+
+	// Another region has another log, so no ID can make it refuse them.
+	if got := w.mustExecute("eu-west", backup).Replayed; got.Published != 0 || got.Repeated != 4 {
+		t.Errorf("the repetition: %+v", got)
+	}
+	w.publish(w.client("us-east"), 1)
+	w.processes("us-east", orders.Stream(), "FAST", 0)
+
+	customer := api.ReplayRequest{Log: "ORDERS", Name: "FAST", Selection: &api.ReplaySelection{Subject: "orders.created.4"}}
+	for _, want := range []uint64{1, 0} {
+		if got := w.mustExecute("us-east", customer).Replayed; got.Published != want {
+			t.Errorf("the replay of one customer: %+v, want %d", got, want)
+		}
+	}
+	w.publish(w.client("us-east"), 2)
+	w.processes("us-east", orders.Stream(), "FAST", 4, 0, 1)
+	w.processes("us-east", orders.Stream(), "SLOW", 0, 0, 1)
+}
+
+func (w *deployment) lossReports(ctx context.Context, at geo.Region) (api.LossList, error) {
+	client := must.Get(apiclient.NewClient(w.nodes[at].Admin()))(w.t)
+	defer client.Close()
+	return client.Losses(ctx)
+}
+
+func (w *deployment) awaitLossReport(at geo.Region, ok func(api.LostPart) bool) (part api.LostPart) {
+	w.t.Helper()
+	testkit.Await(w.t, startTimeout, func(ctx context.Context) error {
+		list, err := w.lossReports(ctx, at)
+		if err != nil || len(list.Reports) != 1 || len(list.Reports[0].Parts) != 1 || !ok(list.Reports[0].Parts[0]) {
+			return fmt.Errorf("the reports are %+v: %v", list.Reports, err)
+		}
+		part = list.Reports[0].Parts[0]
+		return nil
+	})
+	return part
+}
+
+func TestLostMessagesAreReportedAndRescued(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
+	must.NoError(t, w.createGroup("us-east", api.CreateGroupRequest{Name: "BILLING", Topic: "orders.>", Scope: group.Once}))
+	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 2))
+	w.pause("eu-west")
+	w.publish(w.client("us-east"), 3)
+	w.awaitLink("eu-west", func(l api.Link) bool { return l.OriginHeard != nil && l.OriginHeard.Last == 5 })
+	oldDisk := w.replayOf("us-east")
+	w.wipe("us-east")
+	w.startAndAwaitReady("us-east")
+
+	lost := geo.Ranges{{First: 3, Last: 5}}
+	part := w.awaitLossReport("eu-west", func(p api.LostPart) bool { return slices.Equal(p.Lost, lost) })
+	if part.MayBeLost[0].First != 6 || part.After.UnixNano() != oldDisk.Entries[1].Time || len(part.Republished) > 0 || !slices.Equal(part.Groups, []string{"BILLING"}) {
+		t.Errorf("the report has %+v", part)
+	}
+	if got := w.mustExecute("us-east", oldDisk).Replayed; got.Published != 3 || got.Present != 2 {
+		t.Errorf("the rescue: %+v", got)
+	}
+	w.awaitLossReport("eu-west", func(p api.LostPart) bool { return slices.Equal(p.Republished, lost) })
+	w.processes("us-east", orders.Stream(), "BILLING", 0, 1, 0, 1, 2)
+
+	w.acceptLosses("us-east", "geomq log losses")
+	if list := must.Get(w.lossReports(t.Context(), "us-east"))(t); len(list.Reports) > 0 {
+		t.Errorf("after the acceptance: %+v", list.Reports)
+	}
+}
