@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -52,6 +53,14 @@ func TestWrongPurgeIsUndoneForTheGroupsThatMissedIt(t *testing.T) {
 	w.awaitGroupPart("us-east", "SLOW", func(p api.GroupPart) bool { return p.Floor == 2 })
 	if got := w.mustExecute("us-east", backup).Replayed; got.Published != 0 || got.Present != 5 {
 		t.Errorf("before the purge: %+v", got)
+	}
+
+	for want, e := range map[string]api.ReplayEntry{"another message at offset 1": {Offset: 1, Time: 1}, "has not reached offset 99": {Offset: 99}} {
+		w.holds("eu-west", orders.Stream(), 5)
+		_, err := w.execute("eu-west", api.ReplayRequest{Log: orders.Stream(), Entries: []api.ReplayEntry{e}})
+		if !errors.Is(err, api.ErrRefused) || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q", err, want)
+		}
 	}
 
 	w.mustExecute("us-east", api.PurgeRequest{Log: orders.Stream(), Subject: "orders.created.3"}) // a customer's erasure

@@ -54,7 +54,7 @@ func (svc *Service) Delete(ctx context.Context, op api.DeleteRequest, report api
 	if err != nil {
 		return out, err
 	}
-	return svc.withOutstanding(out, id), nil
+	return svc.withOutstanding(svc.withDeadLetters(out, id), id), nil
 }
 
 func (svc *Service) delete(ctx context.Context, id geo.CommitLog, op api.DeleteRequest, s lifecycle.Steps) (api.Outcome, error) {

@@ -22,6 +22,14 @@ import (
 // copyReason is recorded with the deletion of a message's copy.
 const copyReason = "its original was deleted"
 
+// withDeadLetters adds to the outcome of a deletion that it includes dead letters, if the log can have any.
+func (svc *Service) withDeadLetters(out api.Outcome, id geo.CommitLog) api.Outcome {
+	if _, exists := svc.Configured.Named(id.Log.DeadLetterLog()); exists {
+		out.Text += ". This includes their dead letters"
+	}
+	return out
+}
+
 // eraseCopies deletes the dead letters and the ledger's records of the messages that operators have removed from some logs.
 func (svc *Service) eraseCopies(ctx context.Context, names []geo.LogName) error {
 	index, err := svc.readErasures(ctx)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 
+	"geomq/configs"
 	"geomq/geo"
 	"geomq/geo/gossip"
 	"geomq/internal/admin/api"
@@ -33,6 +34,9 @@ func (e *Eraser) AwaitErasure(ctx context.Context, op api.AwaitErasureRequest, r
 	if op.Node != "" {
 		return e.runStep(ctx, op)
 	}
+	if !e.knows(op.Log.Base()) {
+		return api.Outcome{}, fmt.Errorf("%w: %s knows no log %s, and no deletion from one; see geomq log ls", api.ErrNotFound, e.svc.Config.Region, op.Log)
+	}
 	run := &erasureRun{eraser: e, log: op.Log.Base(), outstanding: map[geo.Region]string{}}
 	run.findNodes()
 	steps := lifecycle.NewSteps(report, op.DryRun)
@@ -47,6 +51,14 @@ func (e *Eraser) AwaitErasure(ctx context.Context, op api.AwaitErasureRequest, r
 		}
 	}
 	return run.outcome(op.DryRun)
+}
+
+func (e *Eraser) knows(name geo.LogName) bool {
+	isNamed := func(log configs.Log) bool { return log.Name == name }
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	_, hasErasure := e.latest[name]
+	return hasErasure || slices.ContainsFunc(e.svc.Settings.Current().Logs, isNamed)
 }
 
 // runStep runs one step on this node.

@@ -2,6 +2,7 @@ package logadmin
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
@@ -13,11 +14,13 @@ import (
 	"geomq/geo/entry"
 	"geomq/internal/admin/api"
 	"geomq/internal/node/service/ledger"
+	"geomq/mirror"
 )
 
 // erasures are the purges and deletions of one CommitLog that a node knows.
 type erasures struct {
 	stream  string
+	created time.Time // when the local copy was
 	purges  []purgeScope
 	digests map[entry.Digest]bool
 	// deletions and their offsets are without the recorded losses.
@@ -39,7 +42,8 @@ func (x *erasures) purged(e *entry.Entry) bool {
 
 // coverCopy reports whether an operator has removed the message at an offset, of which a copy with its subject was made at a time.
 func (x *erasures) coverCopy(offset geo.Offset, subject []byte, made time.Time) bool {
-	isBefore := func(p purgeScope) bool { return offset < p.Before } // the copy may be newer than the purge
+	// A region that has yet to apply a purge can still make copies. But a log that was removed and created again may reuse the offset.
+	isBefore := func(p purgeScope) bool { return offset < p.Before && x.created.Before(p.At) }
 	if x.offsets.Contains(offset) || slices.ContainsFunc(x.purges, isBefore) {
 		return true
 	}
@@ -95,6 +99,9 @@ func (index *erasureIndex) of(ctx context.Context, id geo.CommitLog) (*erasures,
 	}
 	deletions := slices.Concat(numbered, provisional)
 	x := &erasures{stream: id.Stream(), purges: index.purges[id.Stream()], digests: map[entry.Digest]bool{}, republished: map[string]geo.Ranges{}}
+	if x.created, err = index.svc.created(ctx, id); err != nil {
+		return nil, err
+	}
 	for _, again := range index.republished[id.Stream()] {
 		x.republished[again.Group] = geo.Union(x.republished[again.Group], again.Offsets)
 	}
@@ -109,6 +116,18 @@ func (index *erasureIndex) of(ctx context.Context, id geo.CommitLog) (*erasures,
 	x.lost = geo.Minus(all, x.offsets)
 	index.byLog[id] = x
 	return x, nil
+}
+
+// created returns when the local copy of a log was created, or the current time if there is none.
+func (svc *Service) created(ctx context.Context, id geo.CommitLog) (time.Time, error) {
+	held, err := svc.Store.Lookup(ctx, id)
+	if errors.Is(err, mirror.ErrNoLog) {
+		return time.Now(), nil
+	}
+	if err != nil {
+		return time.Time{}, err
+	}
+	return held.Created(ctx)
 }
 
 // coverCopy is erasures.coverCopy for the message at a position, such as "ORDERS@us-east/17" or "ORDERS@us-east/2/17". It reports

@@ -29,7 +29,7 @@ func (svc *Service) Purge(ctx context.Context, op api.PurgeRequest, report api.R
 	if err != nil {
 		return out, err
 	}
-	return svc.withOutstanding(out, id), nil
+	return svc.withOutstanding(svc.withDeadLetters(out, id), id), nil
 }
 
 // purgeQueues purges the queues that id names. Offsets refer to one queue. A subject may occur in any queue and among

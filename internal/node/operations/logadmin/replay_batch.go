@@ -108,6 +108,9 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 			return nil, err
 		}
 	}
+	if err := b.checkHistory(ctx, entries, hull.Last); err != nil {
+		return nil, err
+	}
 	b.publisher = &logRun{republisher: &republisher{svc: svc}, receivers: map[geo.CommitLog]geo.Epochs{}}
 	if len(lost) > 0 {
 		b.publisher.copies, err = svc.findCopies(ctx, log.ID, lost)
@@ -115,7 +118,25 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 	return b, err
 }
 
-// isLost reports whether the log has skipped an offset, has recorded its loss, or has yet to get it from its origin.
+// checkHistory returns an error unless the region's copy can tell which of the entries the log has.
+func (b *replayBatch) checkHistory(ctx context.Context, entries []entry.Entry, last geo.Offset) error {
+	id := b.log.ID
+	hasOrigin := !b.log.IsOwn() && !b.log.NoOrigin() && !slices.Contains(b.svc.Regions.Silent(), id.Origin)
+	if hasOrigin && last > b.extent.Last {
+		return fmt.Errorf("%w: the replica of %s in %s has not reached offset %d: wait for its link, or pass --region %s", api.ErrRefused, id, b.log.Region, last, id.Origin)
+	}
+	at := slices.IndexFunc(entries, func(e entry.Entry) bool { return b.present.Contains(e.Offset) })
+	if at < 0 {
+		return nil
+	}
+	stored, err := b.svc.entryAt(ctx, position{id, entries[at].Offset})
+	if err == nil && stored != nil && stored.Time != entries[at].Time {
+		err = fmt.Errorf("%w: %s has another message at offset %d, so the source is from another deployment or history; read it with geomq sub", api.ErrRefused, id, stored.Offset)
+	}
+	return err
+}
+
+// isLost reports whether the log has skipped an offset, has recorded its loss, or ends before it.
 func (b *replayBatch) isLost(offset geo.Offset) bool {
 	return offset > b.extent.Last || b.extent.Epochs.Skipped().Contains(offset) || b.erased.lost.Contains(offset)
 }

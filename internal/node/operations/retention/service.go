@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	// checkInterval is how often a held log is examined again, and how often the room on the disk is compared with its record.
+	// checkInterval is how often a log is examined while it has entries that are due, and how often the room on the disk is compared with its record.
 	checkInterval = time.Second
 	// startInterval is how often a starting node checks whether it has read the control logs.
 	startInterval = 100 * time.Millisecond

@@ -56,8 +56,8 @@ func (s *Service) Watch(ctx context.Context, log *logs.Log, sources ...Source) {
 	for ctx.Err() == nil {
 		isBehind, err := w.check(ctx, time.Now())
 		task.Report(ctx, err)
+		sys.Sleep(ctx, log.Store.Stretched(checkInterval))
 		if isBehind || err != nil {
-			sys.Sleep(ctx, checkInterval)
 			continue
 		}
 		select {
