@@ -40,7 +40,7 @@ command adds nothing, however much later.
 
 ` + selectionHelp + operationHelp,
 		Example: `  geomq log republish ORDERS --data /mnt/old-disk/geomq --dry-run
-  geomq log republish ORDERS --backup /backups/us-east --undo 5f2a91c4
+  geomq log republish ORDERS --backup /backups/us-east --undo 964d07aa
   geomq log republish ORDERS --subject 'orders.*.4711' --from 24h --group billing`,
 		Args: arguments("LOG"),
 		RunE: func(cmd *cobra.Command, args []string) error { return a.replay(cmd.Context(), &f, args[0]) },

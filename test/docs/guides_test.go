@@ -67,15 +67,12 @@ type scenario struct {
 var deployed = regexp.MustCompile(`(?m)(?:^start|^geomq init --dir|--dev|-C) (\w+)`)
 
 // scenarios groups blocks by deployment, so that they can run in parallel. A block that names no deployment belongs to
-// the previous scenario.
+// that of the previous block.
 func scenarios(all []script) []*scenario {
 	var found []*scenario
 	byName := map[string]*scenario{}
+	name := ""
 	for i, b := range all {
-		name := ""
-		if i > 0 {
-			name = found[len(found)-1].deployment
-		}
 		if at := deployed.FindStringSubmatch(b.text()); at != nil {
 			name = at[1]
 		}
