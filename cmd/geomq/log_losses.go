@@ -50,7 +50,8 @@ func lossLines(reports []api.LossReport) (lines []string) {
 	}
 	add := func(format string, args ...any) { lines = append(lines, term.Clean(fmt.Sprintf(format, args...))) }
 	for _, r := range reports {
-		add("%s, %s: %s known to be lost, %d republished", r.Region, formatTime(r.Time), plural(int(r.Lost), "message"), r.Republished)
+		add("%s, %s: %s known to be lost: %d republished, %d deleted since, %d missing",
+			r.Region, formatTime(r.Time), plural(int(r.Lost), "message"), r.Republished, r.Deleted, r.Lost-r.Republished-r.Deleted)
 		for _, p := range r.Parts {
 			after := "an unknown time"
 			if !p.After.IsZero() {
@@ -58,9 +59,14 @@ func lossLines(reports []api.LossReport) (lines []string) {
 			}
 			add("  %s, between %s and %s", p.Log, after, formatTime(p.Until))
 			add("    lost:         %s", describeOffsets(p.Lost))
-			add("    may be lost:  %s", cmp.Or(p.MayBeLost.Brief(), "none"))
+			add("    may be lost:  %s", describeOffsets(p.MayBeLost))
 			add("    republished:  %s", describeOffsets(p.Republished))
-			add("    missed by:    %s", orNone(p.Groups))
+			if len(p.Deleted) > 0 {
+				add("    deleted:      %s", describeOffsets(p.Deleted))
+			}
+			if p.Lost.Len() > p.Republished.Len()+p.Deleted.Len() {
+				add("    missed by:    %s", orNone(p.Groups))
+			}
 		}
 		for _, text := range r.Other {
 			add("  %s", text)
@@ -72,9 +78,4 @@ func lossLines(reports []api.LossReport) (lines []string) {
 	return lines
 }
 
-func describeOffsets(offsets geo.Ranges) string {
-	if len(offsets) == 0 {
-		return "none"
-	}
-	return fmt.Sprintf("%s (%d)", offsets.Brief(), offsets.Len())
-}
+func describeOffsets(offsets geo.Ranges) string { return cmp.Or(offsets.Brief(), "none") }

@@ -23,6 +23,7 @@ type replayFlags struct {
 	operationFlags
 	selected      selectionFlags
 	region, group string
+	round         uint
 	undo          []string
 }
 
@@ -50,6 +51,7 @@ command adds nothing, however much later.
 	f.selected.flags(cmd)
 	cmd.Flags().StringVar(&f.region, "region", "", "publish in `REGION` (default: that of the node that responds)")
 	cmd.Flags().StringVar(&f.group, "group", "", "deliver the messages to this `GROUP` only")
+	cmd.Flags().UintVar(&f.round, "round", 0, "with --group: a new `NUMBER` delivers the same messages once more")
 	cmd.Flags().StringSliceVar(&f.undo, "undo", nil, "include the messages that `DELETION` has removed; may be repeated")
 	a.completeFirst(cmd, &f.connectionFlags, logNames)
 	a.completeFlag(cmd, "region", &f.connectionFlags, regionNames)
@@ -62,7 +64,7 @@ func (a *app) replay(ctx context.Context, f *replayFlags, log string) error {
 		return err
 	}
 	r := &replayer{app: a, selection: selection}
-	r.request = api.ReplayRequest{Region: geo.Region(f.region), Name: f.group, Undo: f.undo, Reason: f.reason}
+	r.request = api.ReplayRequest{Region: geo.Region(f.region), Name: f.group, Round: f.round, Undo: f.undo, Reason: f.reason}
 	if _, err := r.wholeSelection().In(); err != nil && !f.selected.hasSource() {
 		return &usageError{err}
 	}
@@ -126,6 +128,10 @@ func (r *replayer) run(ctx context.Context, dryRun bool) (outcome api.Outcome, e
 	counts := r.total.Replayed
 	if err != nil && !dryRun && counts.Published > 0 {
 		return outcome, fmt.Errorf("%v; %s republished so far, and the same command continues", err, plural(int(counts.Published), "message"))
+	}
+	unused := slices.IndexFunc(r.request.Undo, func(name string) bool { return !slices.Contains(counts.Undone, name) })
+	if err == nil && unused >= 0 {
+		err = fmt.Errorf("--undo %s names no deletion of the selected messages; a dry run without it lists them", r.request.Undo[unused])
 	}
 	r.total.Entries = counts.Published
 	verb := geo.Are(counts.Published)
@@ -201,6 +207,9 @@ func replayLines(counts *api.Replayed) (lines []string) {
 	for _, name := range slices.Sorted(maps.Keys(counts.Deleted)) {
 		d := counts.Deleted[name]
 		add(d.Messages, fmt.Sprintf("skipped: %s; to include them: --undo %s", d.Text, name))
+	}
+	if len(counts.Deleted) > 1 {
+		lines = append(lines, "  A message that several deletions cover counts for each, and returns only if all of them are named.")
 	}
 	return lines
 }

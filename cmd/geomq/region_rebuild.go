@@ -38,8 +38,7 @@ sibling directory, and restarts empty. This needs twice the disk space. Clients'
 own streams are not rebuilt, which you confirm with --accept-loss
 client-streams.
 
-To recover messages that only the old disks have, start the region on them once
-more. The messages then go to the ledger.` + operationHelp,
+geomq log republish --data recovers the messages that only the old disks have.` + operationHelp,
 		Example: `  geomq region rebuild us-east
   geomq region rebuild us-east --set-aside --dry-run
   geomq region rebuild us-east --set-aside --reason "bit flips" --yes`,

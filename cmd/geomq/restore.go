@@ -196,5 +196,5 @@ func restoredLines(x *backup.Index, differences []restoring.Difference, nodes []
 			lines = append(lines, "check it: geomq status --admin "+scheme+cfg.Advertise.Admin)
 		}
 	}
-	return lines
+	return append(lines, fmt.Sprintf("retention removes no message there until: geomq log release --region %s", nodes[0].Region))
 }

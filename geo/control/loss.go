@@ -17,8 +17,44 @@ type Gap struct {
 type Republished struct {
 	Stream string `json:"stream"`
 	// Group is the only incarnation of a group that received the messages, or empty.
-	Group   string     `json:"group,omitempty"`
-	Offsets geo.Ranges `json:"offsets"`
+	Group  string `json:"group,omitempty"`
+	Copies []Copy `json:"copies,omitempty"`
+	// Undone names the deletions that the operator has undone.
+	Undone []string `json:"undone,omitempty"`
+	// Deleted are lost messages that were not republished, because an operator has deleted them.
+	Deleted geo.Ranges `json:"deleted,omitempty"`
+}
+
+// Copy says that the messages from one offset on are now also at consecutive offsets of a stream.
+type Copy struct {
+	From   geo.Offset `json:"from"`
+	Stream string     `json:"stream"`
+	To     geo.Range  `json:"to"`
+}
+
+// Originals returns the former offsets of the messages.
+func (c Copy) Originals() geo.Range {
+	return geo.Range{First: c.From, Last: c.From + c.To.Last - c.To.First}
+}
+
+// Add notes that the message at an offset is now also at another one of a stream.
+func (r *Republished) Add(from geo.Offset, stream string, to geo.Offset) {
+	if n := len(r.Copies); n > 0 {
+		last := &r.Copies[n-1]
+		if last.Stream == stream && last.To.Last+1 == to && last.Originals().Last+1 == from {
+			last.To.Last = to
+			return
+		}
+	}
+	r.Copies = append(r.Copies, Copy{From: from, Stream: stream, To: geo.Range{First: to, Last: to}})
+}
+
+// Originals returns the former offsets of all copies.
+func (r *Republished) Originals() (offsets geo.Ranges) {
+	for _, c := range r.Copies {
+		offsets = offsets.Add(c.Originals())
+	}
+	return offsets
 }
 
 // Encode returns v, which must be plain data, as a Payload.

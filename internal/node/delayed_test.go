@@ -349,6 +349,14 @@ func TestPurgedDelayedMessagesAreNotListed(t *testing.T) {
 		}
 		return err
 	})
+	testkit.Await(t, startTimeout, func(context.Context) error {
+		for _, log := range orders.Local().Logs {
+			if log.Waiting != nil && log.Waiting.Messages != 1 {
+				return fmt.Errorf("the status has %+v", log.Waiting)
+			}
+		}
+		return nil
+	})
 }
 
 // A region without the log has none of its delayed messages, and names a region to query.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -101,6 +102,69 @@ func TestWrongPurgeIsUndoneForTheGroupsThatMissedIt(t *testing.T) {
 	w.publish(w.client("us-east"), 2)
 	w.processes("us-east", orders.Stream(), "FAST", 4, 0, 1)
 	w.processes("us-east", orders.Stream(), "SLOW", 0, 0, 1)
+	customer.Round = 1
+	if got := w.mustExecute("us-east", customer).Replayed; got.Published != 1 {
+		t.Errorf("a second round: %+v", got)
+	}
+}
+
+func TestUndoReachesAGroupWhoseDeadLetterWasPurged(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east")
+	w.createBilling("us-east")
+	js := w.client("us-east")
+	w.publish(js, 2)
+	backup := w.replayOf("us-east")
+	w.processes("us-east", orders.Stream(), "BILLING", 0)
+	w.rejectAll(js, "BILLING", 1)
+	w.awaitDeadLetters("BILLING", 1)
+	w.awaitGroupPart("us-east", "BILLING", func(p api.GroupPart) bool { return p.Floor == 2 })
+	w.mustExecute("us-east", api.PurgeRequest{Log: orders.Stream(), Before: 3})
+	w.mustExecute("us-east", api.AwaitErasureRequest{Log: "ORDERS"})
+	w.awaitDeadLetters("BILLING", 0)
+	backup.Undo = slices.Collect(maps.Keys(w.mustExecute("us-east", backup).Replayed.Deleted))
+	w.mustExecute("us-east", backup)
+	w.mustExecute("us-east", api.AwaitErasureRequest{Log: "ORDERS"})
+	w.processes("us-east", orders.Stream(), "BILLING", 1)
+}
+
+func TestDeletionFollowsRepublishedCopies(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, nil, "us-east", "eu-west")
+	for _, name := range []string{"A", "B"} {
+		must.NoError(t, w.createGroup("us-east", api.CreateGroupRequest{Name: name, Topic: "orders.>", Scope: group.Once}))
+	}
+	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 4))
+	replay := func(name string) *api.Replayed {
+		return w.mustExecute("eu-west", api.ReplayRequest{Log: orders.Stream(), Name: name, Selection: &api.ReplaySelection{}}).Replayed
+	}
+	replay("A")
+	copies := geo.CommitLog{Log: "ORDERS", Queue: geo.SoleQueue, Origin: "eu-west"}
+	w.mustExecute("us-east", api.DeleteRequest{Log: orders.Stream(), Offsets: geo.Ranges{{First: 1, Last: 1}}})
+	w.mustExecute("eu-west", api.DeleteRequest{Log: copies.Stream(), Offsets: geo.Ranges{{First: 2, Last: 2}}})
+	w.mustExecute("us-east", api.AwaitErasureRequest{Log: "ORDERS"})
+	w.awaitBodies("us-east", copies, "message 2", "message 3")
+
+	// The replica has yet to apply this purge.
+	w.mustExecute("us-east", api.PurgeRequest{Log: orders.Stream(), Subject: "orders.created.2"})
+	if got := replay("B"); got.Published != 1 {
+		t.Errorf("the replay: %+v", got)
+	}
+	w.mustExecute("us-east", api.AwaitErasureRequest{Log: "ORDERS"})
+	w.awaitBodies("us-east", copies, "message 3", "message 3")
+}
+
+func TestPurgeOfOldestMessagesOutlastsAnOlderDisk(t *testing.T) {
+	t.Parallel()
+	w := newDeployment(t, longOpenWait(t), "us-east", "eu-west")
+	w.holds("eu-west", orders.Stream(), w.publish(w.client("us-east"), 5))
+	image := w.image("us-east")
+	w.mustExecute("us-east", api.PurgeRequest{Log: orders.Stream(), Before: 4})
+	w.mustExecute("us-east", api.AwaitErasureRequest{Log: "ORDERS"})
+	w.wipe("us-east")
+	must.NoError(t, os.Rename(image, w.cfgs["us-east"].Data))
+	w.startAndAwaitReady("us-east")
+	w.awaitBodies("us-east", orders, "message 3", "message 4")
 }
 
 func (w *deployment) lossReports(ctx context.Context, at geo.Region) (api.LossList, error) {

@@ -21,9 +21,10 @@ type LossReport struct {
 	// Time is when the region noticed it.
 	Time  time.Time  `json:"time"`
 	Parts []LostPart `json:"parts"`
-	// Lost and Republished are the totals of the parts.
+	// Lost, Republished and Deleted are the totals of the parts.
 	Lost        uint64 `json:"lost"`
 	Republished uint64 `json:"republished"`
+	Deleted     uint64 `json:"deleted"`
 	// Other describes the losses that have no offsets, such as those of clients' own streams.
 	Other []string `json:"other,omitempty"`
 }
@@ -40,7 +41,9 @@ type LostPart struct {
 	Until time.Time `json:"until"`
 	// Republished are the offsets of either kind whose messages were published again, from a ledger or by an operator.
 	Republished geo.Ranges `json:"republished"`
-	// Groups are the durable groups of the part. Each has missed the other messages, unless it processed them before the incident.
+	// Deleted are those that were not, because an operator has deleted them meanwhile.
+	Deleted geo.Ranges `json:"deleted"`
+	// Groups are the durable groups of the part. Each has missed any other message, unless it processed them before the incident.
 	Groups []string `json:"groups"`
 	// Text is the region's own account.
 	Text string `json:"text"`

@@ -1,7 +1,9 @@
 package api
 
 import (
+	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"geomq/geo"
@@ -10,6 +12,9 @@ import (
 
 // MaxReplayEntries limits ReplayRequest.Entries.
 const MaxReplayEntries = 1000
+
+// maxUndone limits ReplayRequest.Undo, which is recorded.
+const maxUndone = 500
 
 // ReplayRequest publishes messages again that a log has or had. It has either Entries of the part Log, or a Selection.
 type ReplayRequest struct {
@@ -21,6 +26,8 @@ type ReplayRequest struct {
 	Selection *ReplaySelection `json:"selection,omitempty"`
 	// Name is the only group that receives the messages. Otherwise, those that the log lacks return to it, for the groups that missed them.
 	Name string `json:"name,omitempty"`
+	// Round tells apart several replays of the same messages to that group.
+	Round uint `json:"round,omitempty"`
 	// Undo names the deletions whose messages are not skipped.
 	Undo   []string `json:"undo,omitempty"`
 	Reason string   `json:"reason,omitempty"`
@@ -58,6 +65,8 @@ type Replayed struct {
 	Groups map[string]uint64 `json:"groups,omitempty"`
 	// Deleted has the deletions whose messages were skipped, by the names that Undo takes. Several may cover a message.
 	Deleted map[string]SkippedDeletion `json:"deleted,omitempty"`
+	// Undone has the names in Undo that cover some of the messages.
+	Undone []string `json:"undone,omitempty"`
 }
 
 // SkippedDeletion is a deletion that a ReplayRequest has not named.
@@ -77,6 +86,16 @@ func (r *Replayed) Add(other *Replayed) {
 	}
 	for name, d := range other.Deleted {
 		r.AddDeleted(name, d)
+	}
+	for _, name := range other.Undone {
+		r.AddUndone(name)
+	}
+}
+
+// AddUndone notes that a named deletion covers a message.
+func (r *Replayed) AddUndone(name string) {
+	if !slices.Contains(r.Undone, name) {
+		r.Undone = append(r.Undone, name)
 	}
 }
 
@@ -124,6 +143,10 @@ func (r ReplayRequest) check() error {
 		return fmt.Errorf("it needs either a selection, or 1 to %d entries", MaxReplayEntries)
 	case r.Selection != nil && r.Name == "":
 		return fmt.Errorf("these messages are still in %s, so name the group that should receive them again, or a backup or data directory", r.Log)
+	case len(r.Undo) > maxUndone || slices.ContainsFunc(r.Undo, func(name string) bool { return len(name) != 8 }):
+		return fmt.Errorf("it takes up to %d names of deletions, which have 8 characters; a dry run lists them", maxUndone)
+	case r.Name == "" && r.Round > 0:
+		return errors.New("a round needs a group")
 	case r.Name != "":
 		return group.CheckName(r.Name)
 	}

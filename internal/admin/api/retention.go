@@ -78,4 +78,9 @@ func (ReleaseRetentionRequest) Verb() string { return "log release" }
 func (r ReleaseRetentionRequest) Dry() bool { return r.DryRun }
 
 // In implements Operation.
-func (r ReleaseRetentionRequest) In() (geo.Region, error) { return r.Region, checkRegion(r.Region) }
+func (r ReleaseRetentionRequest) In() (geo.Region, error) {
+	if r.Region == "" {
+		return "", fmt.Errorf("%w: specify the restored region with --region", ErrBadRequest)
+	}
+	return r.Region, checkRegion(r.Region)
+}

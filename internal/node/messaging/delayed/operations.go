@@ -195,8 +195,8 @@ func (s *Scheduler) notFound(name string) error {
 	return fmt.Errorf("%w: delayed messages are not enabled for %s in %s: give the log the option later, or see geomq log ls", api.ErrNotFound, cmp.Or(name, "any log"), s.Config.Region)
 }
 
-// deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until they
-// are due.
+// deleted returns the deleted offsets of a region's log, or nil on error. The machine keeps such messages until
+// the next upkeep.
 func (w *logWorker) deleted(ctx context.Context, region geo.Region) geo.Ranges {
 	held, err := w.Store.Lookup(ctx, w.of(region))
 	if err != nil {

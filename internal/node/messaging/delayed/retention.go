@@ -13,6 +13,17 @@ import (
 // maxClockSkew is the margin for comparing another region's timestamps with this region's.
 const maxClockSkew = time.Hour
 
+// forgetDeleted keeps deleted messages from counting as pending until they are due. forgotten has the offsets of earlier calls.
+func (w *logWorker) forgetDeleted(ctx context.Context, forgotten map[geo.Region]geo.Ranges) {
+	for _, region := range w.Regions() {
+		deleted := w.deleted(ctx, region).Intersect(geo.Range{First: 1, Last: w.known(region)})
+		w.mu.Lock()
+		w.machine.Forget(region, geo.Minus(deleted, forgotten[region]))
+		w.mu.Unlock()
+		forgotten[region] = deleted
+	}
+}
+
 // trimExpired removes the expired entries before the first one that is still needed. The stream has no age limit of its own,
 // because that would also remove pending messages: after the option later was lowered, after an outage, or after a restore.
 func (w *logWorker) trimExpired(ctx context.Context) error {

@@ -93,8 +93,9 @@ func (w *logWorker) watchSources() ([]geo.Region, <-chan struct{}) {
 	return w.sources(), changed
 }
 
-// upkeep applies retention, and records an event whenever a problem begins or ends.
+// upkeep forgets deleted messages, applies retention, and records an event whenever a problem begins or ends.
 func (w *logWorker) upkeep(ctx context.Context) {
+	forgotten := map[geo.Region]geo.Ranges{}
 	for reported := false; sys.Sleep(ctx, upkeepInterval); {
 		if problem := w.problem(); reported != (problem != "") {
 			reported = !reported
@@ -102,6 +103,7 @@ func (w *logWorker) upkeep(ctx context.Context) {
 		}
 		attempt, cancel := context.WithTimeout(ctx, upkeepInterval)
 		if w.awaitLoaded(attempt) {
+			w.forgetDeleted(attempt, forgotten)
 			w.Task("remove expired delayed messages").Report(ctx, w.trimExpired(attempt))
 		}
 		cancel()

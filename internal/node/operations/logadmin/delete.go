@@ -174,11 +174,11 @@ func (svc *Service) erase(ctx context.Context, s lifecycle.Steps, log *logs.Log,
 		}
 	}
 	planned, unknown, err := svc.prepare(ctx, s, log, d)
-	if err == nil && d.scope != nil {
-		err = d.scope.record(ctx, s, svc, log)
-	}
 	if err == nil && d.topic == "" && !d.internal { // a purge by subject covers the log of delayed messages itself
 		err = svc.eraseDelayedOriginals(ctx, s, log, held, geo.Deleted(planned))
+	}
+	if err == nil && d.scope != nil {
+		err = d.scope.record(ctx, s, svc, log)
 	}
 	if err != nil {
 		return api.Outcome{}, err

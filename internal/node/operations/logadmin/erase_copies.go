@@ -20,7 +20,7 @@ import (
 )
 
 // copyReason is recorded with the deletion of a message's copy.
-const copyReason = "its original was deleted"
+const copyReason = "another copy of the message was deleted"
 
 // withDeadLetters adds to the outcome of a deletion that it includes dead letters, if the log can have any.
 func (svc *Service) withDeadLetters(out api.Outcome, id geo.CommitLog) api.Outcome {
@@ -30,7 +30,7 @@ func (svc *Service) withDeadLetters(out api.Outcome, id geo.CommitLog) api.Outco
 	return out
 }
 
-// eraseCopies deletes the dead letters and the ledger's records of the messages that operators have removed from some logs.
+// eraseCopies deletes the republished copies, the dead letters and the ledger's records of the messages that operators have removed from some logs.
 func (svc *Service) eraseCopies(ctx context.Context, names []geo.LogName) error {
 	index, err := svc.readErasures(ctx)
 	if err != nil {
@@ -38,30 +38,61 @@ func (svc *Service) eraseCopies(ctx context.Context, names []geo.LogName) error 
 	}
 	var failed []error
 	for _, log := range svc.Workers.Logs() {
-		source, isDeadLetters := log.ID.Log.CutDeadLetter()
-		if !isDeadLetters || !slices.Contains(names, source) {
+		if !slices.Contains(names, log.ID.Log.Base()) || !svc.deletesFrom(ctx, log) {
 			continue
 		}
-		if err := svc.eraseDeadLetters(ctx, index, log); err != nil {
-			failed = append(failed, fmt.Errorf("delete dead letters from %s: %w", log.ID, err))
+		if err := svc.eraseCopiesIn(ctx, index, log); err != nil {
+			failed = append(failed, fmt.Errorf("delete copies from %s: %w", log.ID, err))
 		}
 	}
 	return errors.Join(append(failed, svc.eraseOrphans(ctx, index, names))...)
 }
 
-// eraseDeadLetters does nothing unless this node writes the log, or leads a replica whose origin is unavailable.
-func (svc *Service) eraseDeadLetters(ctx context.Context, index *erasureIndex, log *logs.Log) error {
+// deletesFrom reports whether this node writes a log, or leads a replica whose origin is unavailable.
+func (svc *Service) deletesFrom(ctx context.Context, log *logs.Log) bool {
 	standsIn := !log.IsOwn() && (log.NoOrigin() || slices.Contains(svc.Regions.Silent(), log.ID.Origin))
-	if (!log.IsOwn() && !standsIn) || svc.CheckMayDefine() != nil || !svc.Role.Writes(ctx, log) {
-		return nil
-	}
+	return (log.IsOwn() || standsIn) && svc.CheckMayDefine() == nil && svc.Role.Writes(ctx, log)
+}
+
+func (svc *Service) eraseCopiesIn(ctx context.Context, index *erasureIndex, log *logs.Log) error {
 	held, extent, err := svc.lookup(ctx, log.ID)
 	if errors.Is(err, mirror.ErrNoLog) {
 		return nil
 	}
+	if err == nil && log.IsOwn() && log.Opened() {
+		err = index.repeatTrim(ctx, held, extent)
+	}
 	if err != nil {
 		return err
 	}
+	if _, isDeadLetters := log.ID.Log.CutDeadLetter(); isDeadLetters {
+		return svc.eraseDeadLetters(ctx, index, log, held, extent)
+	}
+	erased, err := index.erasedCopies(ctx, held)
+	if err != nil || len(erased) == 0 {
+		return err
+	}
+	return svc.deleteAnywhere(ctx, log.ID, geo.RangesOf(erased)) // as an operator would, so that their own copies follow
+}
+
+// repeatTrim applies a purge of the oldest entries again, which a restore or an older disk has undone.
+func (index *erasureIndex) repeatTrim(ctx context.Context, held logs.Stored, extent geo.Extent) error {
+	for _, p := range index.purges[held.ID().Stream()] {
+		if p.Before <= extent.First || extent.Entries == 0 {
+			continue
+		}
+		older, err := logs.Before(ctx, held, extent, p.At) // a log that was created again may reuse the offsets
+		if err == nil {
+			err = held.Trim(ctx, min(p.Before, older+1))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (svc *Service) eraseDeadLetters(ctx context.Context, index *erasureIndex, log *logs.Log, held logs.Stored, extent geo.Extent) error {
 	var erased []geo.Offset
 	for e, err := range logs.Entries(ctx, held.Checked(), extent.Range()) {
 		if err != nil {
@@ -89,6 +120,35 @@ func (svc *Service) eraseDeadLetters(ctx context.Context, index *erasureIndex, l
 		}
 	}
 	return nil
+}
+
+// openLetters returns the offsets of a log's messages that are dead letters or their retries, by group.
+func (svc *Service) openLetters(ctx context.Context, id geo.CommitLog) (map[string][]geo.Offset, error) {
+	offsets := map[string][]geo.Offset{}
+	for _, log := range svc.Workers.Logs() {
+		if log.ID.Log != id.Log.DeadLetterLog() {
+			continue
+		}
+		held, extent, err := lifecycle.Lookup(ctx, log)
+		if err != nil {
+			return nil, err
+		}
+		if extent.Entries == 0 {
+			continue
+		}
+		for e, err := range logs.Entries(ctx, held, extent.Range()) {
+			if err != nil {
+				return nil, err
+			}
+			position, _ := svc.DeadLetters.Original(e)
+			number, isOfLog := strings.CutPrefix(position, id.Stream()+"/")
+			if offset, err := strconv.ParseUint(number, 10, 63); isOfLog && err == nil {
+				name := svc.DeadLetters.Group(e)
+				offsets[name] = append(offsets[name], geo.Offset(offset))
+			}
+		}
+	}
+	return offsets, nil
 }
 
 // eraseOrphans removes the ledger's records of deleted messages, whether those were deleted before or after they were republished.
@@ -181,7 +241,7 @@ func (svc *Service) deleteAnywhere(ctx context.Context, id geo.CommitLog, offset
 	}
 	defer self.Close()
 	for chunk := range slices.Chunk(offsets.Intersect(extent.Range()), maxPendingRanges) {
-		if _, err := self.Do(ctx, api.DeleteRequest{Log: id.Stream(), Offsets: chunk, Reason: "the delivered message was deleted"}, nil); err != nil {
+		if _, err := self.Do(ctx, api.DeleteRequest{Log: id.Stream(), Offsets: chunk, Reason: copyReason}, nil); err != nil {
 			return err
 		}
 	}

@@ -21,7 +21,8 @@ var erasureSteps = []struct {
 	name string
 	step api.ErasureStep
 }{
-	{"delete the dead letters and orphans", api.EraseEntries},
+	{"delete the copies, dead letters and orphans", api.EraseEntries},
+	{"delete those of the copies", api.EraseEntries},
 	{"replicate those deletions", api.EraseEntries},
 	{"rewrite the files", api.EraseBytes},
 }

@@ -19,6 +19,7 @@ import (
 
 // erasures are the purges and deletions of one CommitLog that a node knows.
 type erasures struct {
+	index   *erasureIndex
 	stream  string
 	created time.Time // when the local copy was
 	purges  []purgeScope
@@ -26,8 +27,13 @@ type erasures struct {
 	// deletions and their offsets are without the recorded losses.
 	deletions     []geo.Deletion
 	offsets, lost geo.Ranges
-	// republished has the offsets whose messages have been published again, by control.Republished.Group.
-	republished map[string]geo.Ranges
+	republished   []republished
+}
+
+// republished is a record of messages that were published again.
+type republished struct {
+	control.Republished
+	at time.Time
 }
 
 // cover reports whether an operator has removed the entry of r.
@@ -55,7 +61,7 @@ type erasureIndex struct {
 	svc *Service
 	// These are keyed by stream.
 	purges      map[string][]purgeScope
-	republished map[string][]control.Republished
+	republished map[string][]republished
 
 	byLog map[geo.CommitLog]*erasures
 }
@@ -63,14 +69,14 @@ type erasureIndex struct {
 // readErasures reads the purges and the republished offsets in the node's copies of all control logs.
 func (svc *Service) readErasures(ctx context.Context) (*erasureIndex, error) {
 	index := &erasureIndex{
-		svc: svc, purges: map[string][]purgeScope{}, republished: map[string][]control.Republished{}, byLog: map[geo.CommitLog]*erasures{},
+		svc: svc, purges: map[string][]purgeScope{}, republished: map[string][]republished{}, byLog: map[geo.CommitLog]*erasures{},
 	}
 	err := svc.ControlLogs.Read(ctx, func(r control.Record) {
 		if p, isPurge := scopeOf(r); isPurge {
 			index.purges[p.Stream] = append(index.purges[p.Stream], p)
 		}
-		var again control.Republished
-		if r.Kind == control.LogRepublished && r.Payload.Decode(&again) {
+		again := republished{at: r.At}
+		if r.Kind == control.LogRepublished && r.Payload.Decode(&again.Republished) {
 			index.republished[again.Stream] = append(index.republished[again.Stream], again)
 		}
 	})
@@ -98,12 +104,11 @@ func (index *erasureIndex) of(ctx context.Context, id geo.CommitLog) (*erasures,
 		return nil, err
 	}
 	deletions := slices.Concat(numbered, provisional)
-	x := &erasures{stream: id.Stream(), purges: index.purges[id.Stream()], digests: map[entry.Digest]bool{}, republished: map[string]geo.Ranges{}}
+	x := &erasures{
+		index: index, stream: id.Stream(), purges: index.purges[id.Stream()], digests: map[entry.Digest]bool{}, republished: index.republished[id.Stream()],
+	}
 	if x.created, err = index.svc.created(ctx, id); err != nil {
 		return nil, err
-	}
-	for _, again := range index.republished[id.Stream()] {
-		x.republished[again.Group] = geo.Union(x.republished[again.Group], again.Offsets)
 	}
 	for _, d := range deletions {
 		for _, digest := range d.Digests {

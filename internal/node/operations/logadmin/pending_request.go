@@ -180,11 +180,11 @@ func (r *purgeRequest) record(ctx context.Context, count uint64) (api.Outcome, e
 	if len(r.purge.Reason) > maxPendingText || len(r.purge.Subject) > maxPendingText {
 		return api.Outcome{}, fmt.Errorf("%w: the subject and the reason may each have at most %d bytes", api.ErrBadRequest, maxPendingText)
 	}
-	if err := r.purge.scope().record(ctx, r.steps, r.svc, r.log); err != nil {
-		return api.Outcome{}, err
-	}
 	selected := r.purge.Offsets.Add(geo.Range{First: 1, Last: max(r.purge.Before, 1) - 1})
 	if err := r.svc.eraseDelayedOriginals(ctx, r.steps, r.log, r.held, selected.Intersect(r.extent.Range())); err != nil {
+		return api.Outcome{}, err
+	}
+	if err := r.purge.scope().record(ctx, r.steps, r.svc, r.log); err != nil {
 		return api.Outcome{}, err
 	}
 	err := r.steps.Do(ctx, "record the purge", count, "in place of the origin "+string(id.Origin), func(ctx context.Context, _ func(uint64)) error {

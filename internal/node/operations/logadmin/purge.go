@@ -29,6 +29,10 @@ func (svc *Service) Purge(ctx context.Context, op api.PurgeRequest, report api.R
 	if err != nil {
 		return out, err
 	}
+	log, known := svc.Configured.Named(id.Log)
+	if op.Subject != "" && known && id.Log.Base() == id.Log && !geo.Topics(log.Topics).Overlaps(geo.Topic(op.Subject)) {
+		out.Text += fmt.Sprintf(". Check the subject: %s matches none of the log's topics, %s", op.Subject, geo.Topics(log.Topics))
+	}
 	return svc.withOutstanding(svc.withDeadLetters(out, id), id), nil
 }
 
@@ -194,11 +198,11 @@ func (svc *Service) purge(ctx context.Context, order api.PurgeRequest, report ap
 	if err := svc.Features.Approve(ctx, s, op); err != nil {
 		return api.Outcome{}, err
 	}
-	scope.Before = first
-	if err := scope.record(ctx, s, svc, log); err != nil {
+	if err := svc.eraseDelayedOriginals(ctx, s, log, held, op.Offsets); err != nil {
 		return api.Outcome{}, err
 	}
-	if err := svc.eraseDelayedOriginals(ctx, s, log, held, op.Offsets); err != nil {
+	scope.Before = first
+	if err := scope.record(ctx, s, svc, log); err != nil {
 		return api.Outcome{}, err
 	}
 	return svc.trim(ctx, s, log, held, order.Reason, gone, op.Offsets)

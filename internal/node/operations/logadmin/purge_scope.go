@@ -6,6 +6,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"geomq/geo"
@@ -24,7 +25,7 @@ const (
 	maxScopeSubject = 8 << 10
 	// maxMissedBytes limits purgeScope.Missed for the same purpose, and maxMissedRanges each of its groups.
 	maxMissedBytes  = 30 << 10
-	maxMissedRanges = 16
+	maxMissedRanges = 256
 )
 
 // purgeScope is the selection and the time of a purge. A deletion names only the entries that its region had, so the scope is
@@ -124,7 +125,16 @@ func (p purgeScope) record(ctx context.Context, s lifecycle.Steps, svc *Service,
 	if last, _ := svc.ControlLog.Last(r.Key); last.Payload.Decode(&replaced) && replaced != nil {
 		p.First = cmp.Or(replaced.First, replaced.At)
 	}
-	p.setMissed(svc.Groups.Backlogs(log), replaced)
+	backlogs := svc.Groups.Backlogs(log)
+	letters, err := svc.openLetters(ctx, log.ID)
+	if err != nil {
+		backlogs = nil // an undo then reaches all groups
+	}
+	for i, backlog := range backlogs { // the purge deletes those letters, so their groups need the messages again
+		slices.Sort(letters[backlog.Name])
+		backlogs[i].Done = geo.Minus(backlog.Done, geo.RangesOf(slices.Compact(letters[backlog.Name])))
+	}
+	p.setMissed(backlogs, replaced)
 	r.Payload = control.Encode(p)
 	r.Region = svc.Config.Region
 	r.Node = svc.Config.Node

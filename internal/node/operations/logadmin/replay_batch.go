@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"geomq/geo"
+	"geomq/geo/control"
 	"geomq/geo/entry"
 	"geomq/geo/group"
 	"geomq/internal/admin/api"
@@ -39,7 +40,7 @@ type replayBatch struct {
 	// done are the offsets that were republished before, and present those of the batch at which the log has an entry.
 	done, present geo.Ranges
 	groups        []logs.Need
-	published     []geo.Offset
+	copies        []republishedCopy // of the batch's messages
 }
 
 func (r *replay) batch(ctx context.Context, log *logs.Log, entries []entry.Entry) error {
@@ -70,15 +71,15 @@ func (r *replay) batch(ctx context.Context, log *logs.Log, entries []entry.Entry
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), scopeTimeout)
 	defer cancel()
-	return errors.Join(failed, b.publisher.finish(ctx, log.ID, r.audience(), b.published))
+	return errors.Join(failed, b.publisher.finish(ctx))
 }
 
-// audience names the only group, so that one which is created again counts as another.
+// audience names the only group. One that is created again counts as another, and so does a later round.
 func (r *replay) audience() string {
 	if r.only == nil {
 		return ""
 	}
-	return fmt.Sprintf("%s@%d", r.only.Name, r.only.Life)
+	return fmt.Sprintf("%s@%d.%d", r.only.Name, r.only.Life, r.op.Round)
 }
 
 func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.Entry) (b *replayBatch, err error) {
@@ -87,7 +88,11 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 	if b.erased, err = svc.erasuresOf(ctx, log.ID); err != nil {
 		return nil, err
 	}
-	b.done = b.erased.republished[r.audience()]
+	for _, earlier := range b.erased.republished {
+		if earlier.Group == r.audience() {
+			b.done = geo.Union(b.done, earlier.Originals())
+		}
+	}
 	if b.held, b.extent, err = lifecycle.Lookup(ctx, log); err != nil {
 		return nil, err
 	}
@@ -112,6 +117,8 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 		return nil, err
 	}
 	b.publisher = &logRun{republisher: &republisher{svc: svc}, receivers: map[geo.CommitLog]geo.Epochs{}}
+	b.publisher.returned = control.Republished{Stream: log.ID.Stream(), Group: r.audience(), Undone: r.op.Undo}
+	b.copies = b.erased.copiesIn(hull)
 	if len(lost) > 0 {
 		b.publisher.copies, err = svc.findCopies(ctx, log.ID, lost)
 	}
@@ -160,15 +167,19 @@ func (b *replayBatch) one(ctx context.Context, e *entry.Entry) error {
 		return nil
 	}
 	record := b.recordOf(e)
-	isPresent := b.present.Contains(e.Offset)
-	deletions := b.erased.deletionsOf(e, isPresent)
+	// A replica may still have an entry that its origin has deleted.
+	deletions := slices.Concat(b.erased.deletionsOf(e), b.erased.index.deletionsOfCopies(e, b.copies))
+	b.noteUndone(deletions)
 	switch {
 	case b.done.Contains(e.Offset):
 		b.counts.Repeated++
 	case b.skips(deletions):
+		if b.only == nil && b.isLost(e.Offset) {
+			b.publisher.noteDeleted(e.Offset)
+		}
 	case b.only != nil:
 		return b.publish(ctx, readdressed(record, b.audience(), group.OnlyHeader, b.only.Name))
-	case isPresent:
+	case b.present.Contains(e.Offset):
 		b.counts.Present++
 	case b.isLost(e.Offset):
 		return b.rescue(ctx, record)
@@ -180,6 +191,14 @@ func (b *replayBatch) one(ctx context.Context, e *entry.Entry) error {
 		return errors.New("it is damaged in the log: wait for its repair, or record its loss as geomq status says, and repeat the command")
 	}
 	return nil
+}
+
+func (b *replayBatch) noteUndone(deletions []purgeScope) {
+	for _, d := range deletions {
+		if name := d.name(); slices.Contains(b.op.Undo, name) {
+			b.counts.AddUndone(name)
+		}
+	}
 }
 
 // skips reports whether some of a message's deletions are not named, and counts it for those.
@@ -210,7 +229,7 @@ func (b *replayBatch) processedBy(e *entry.Entry, deletions []purgeScope) (names
 
 // rescue publishes a lost message as an orphan would be, unless its producer has resent it.
 func (b *replayBatch) rescue(ctx context.Context, r *ledger.Record) error {
-	_, resent, err := b.svc.firstCopy(ctx, r, b.publisher.copies[r.Key()])
+	at, resent, err := b.svc.firstCopy(ctx, r, b.publisher.copies[r.Key()])
 	if err != nil {
 		return err
 	}
@@ -218,7 +237,7 @@ func (b *replayBatch) rescue(ctx context.Context, r *ledger.Record) error {
 		return b.publish(ctx, r)
 	}
 	b.counts.Repeated++
-	b.published = append(b.published, r.Entry.Offset)
+	b.publisher.returned.Add(r.Entry.Offset, at.log.Stream(), at.offset)
 	return nil
 }
 
@@ -231,7 +250,7 @@ func (b *replayBatch) publish(ctx context.Context, r *ledger.Record) error {
 		if err != nil {
 			return err
 		}
-		b.published = append(b.published, r.Entry.Offset)
+		b.publisher.returned.Add(r.Entry.Offset, at.log.Stream(), at.offset)
 		if duplicate {
 			b.counts.Repeated++
 			return nil
@@ -269,10 +288,7 @@ func readdressed(r *ledger.Record, audience, selector, names string) *ledger.Rec
 
 // deletionsOf returns the operations that have removed a message, or would have if its region had held it. One of release 0.5.0
 // recorded no scope.
-func (x *erasures) deletionsOf(e *entry.Entry, isPresent bool) (deletions []purgeScope) {
-	if isPresent {
-		return nil
-	}
+func (x *erasures) deletionsOf(e *entry.Entry) (deletions []purgeScope) {
 	for _, p := range x.purges {
 		if p.covers(e) {
 			deletions = append(deletions, p)

@@ -23,6 +23,9 @@ import (
 // markBatch is how many records are closed at once. After a crash, that many may be published again.
 const markBatch = 1000
 
+// maxRecorded keeps a control.Republished below the size limit of a record.
+const maxRecorded = 200
+
 // purgePollInterval is how often a batch checks whether the running purges have ended.
 const purgePollInterval = 50 * time.Millisecond
 
@@ -76,8 +79,7 @@ type logRun struct {
 	dropped map[string]bool
 	// receivers are the logs in which the current batch has entries, with their epochs.
 	receivers map[geo.CommitLog]geo.Epochs
-	// returned are the former offsets of those entries.
-	returned []geo.Offset
+	returned  control.Republished
 }
 
 func (p *republisher) log(ctx context.Context, id geo.CommitLog, orphans []orphan) (err error) {
@@ -119,7 +121,7 @@ func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orpha
 		return err
 	}
 	run.receivers = map[geo.CommitLog]geo.Epochs{}
-	run.returned = nil
+	run.returned = control.Republished{Stream: log.Stream()}
 	var closed []api.Republished
 	var failed error
 	for _, o := range orphans {
@@ -137,7 +139,7 @@ func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orpha
 	if run.dry || len(closed) == 0 {
 		return failed
 	}
-	if err := run.finish(ctx, log, "", run.returned); err != nil {
+	if err := run.finish(ctx); err != nil {
 		return err
 	}
 	if err := run.from.MarkAll(ctx, marksOf(closed)); err != nil {
@@ -150,8 +152,12 @@ func (run *logRun) batch(ctx context.Context, log geo.CommitLog, orphans []orpha
 	return failed
 }
 
-// finish syncs the receivers, and records that the messages at some offsets of a log have been published again.
-func (run *logRun) finish(ctx context.Context, log geo.CommitLog, audience string, offsets []geo.Offset) error {
+func (run *logRun) noteDeleted(offset geo.Offset) {
+	run.returned.Deleted = run.returned.Deleted.Add(geo.Range{First: offset, Last: offset})
+}
+
+// finish syncs the receivers, and records what has become of the batch's messages.
+func (run *logRun) finish(ctx context.Context) error {
 	for id := range run.receivers {
 		held, err := run.svc.Store.Lookup(ctx, id)
 		if err == nil {
@@ -161,16 +167,22 @@ func (run *logRun) finish(ctx context.Context, log geo.CommitLog, audience strin
 			return err
 		}
 	}
-	if len(offsets) == 0 {
-		return nil
+	for rest := run.returned; len(rest.Copies)+len(rest.Deleted) > 0; {
+		next := rest
+		next.Copies = rest.Copies[:min(len(rest.Copies), maxRecorded)]
+		next.Deleted = rest.Deleted[:min(len(rest.Deleted), maxRecorded)]
+		rest.Copies = rest.Copies[len(next.Copies):]
+		rest.Deleted = rest.Deleted[len(next.Deleted):]
+		payload := control.Encode(next)
+		_, err := run.svc.RecordReliably(ctx, control.Record{
+			Kind: control.LogRepublished, Key: fmt.Sprintf("%s/%x", control.LogRepublished, sha256.Sum256([]byte(payload))),
+			Text: fmt.Sprintf("entries of %s were republished", next.Stream), Payload: payload,
+		})
+		if err != nil {
+			return err
+		}
 	}
-	slices.Sort(offsets)
-	payload := control.Encode(control.Republished{Stream: log.Stream(), Group: audience, Offsets: geo.RangesOf(slices.Compact(offsets))})
-	_, err := run.svc.RecordReliably(ctx, control.Record{
-		Kind: control.LogRepublished, Key: fmt.Sprintf("%s/%x", control.LogRepublished, sha256.Sum256([]byte(payload))),
-		Text: fmt.Sprintf("entries of %s were republished", log), Payload: payload,
-	})
-	return err
+	return nil
 }
 
 // one publishes an entry if it needs that, and returns the mark for its record.
@@ -186,6 +198,7 @@ func (run *logRun) one(ctx context.Context, id string) (api.Republished, error) 
 		return api.Republished{ID: id, As: r.RepublishedAs, At: r.RepublishedAt}, nil
 	case run.erased.cover(&r):
 		run.purged++
+		run.noteDeleted(r.Entry.Offset)
 		again.As = api.OrphanPurged
 		return again, nil
 	}
@@ -215,7 +228,7 @@ func (run *logRun) one(ctx context.Context, id string) (api.Republished, error) 
 	if again.As, err = run.name(ctx, at); err != nil {
 		return again, err
 	}
-	run.returned = append(run.returned, r.Entry.Offset)
+	run.returned.Add(r.Entry.Offset, at.log.Stream(), at.offset)
 	if again.Duplicate {
 		run.resent++
 	} else {

@@ -54,6 +54,8 @@ type Groups interface {
 type DeadLetters interface {
 	// Original returns the position of a letter's original, such as "ORDERS@us-east/17", and its subject.
 	Original(letter *entry.Entry) (position, subject string)
+	// Group returns the name of the group that a letter or its retry belongs to.
+	Group(letter *entry.Entry) string
 }
 
 // Node is the part of a node that a Service uses.

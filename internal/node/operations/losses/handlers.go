@@ -28,9 +28,9 @@ func (t *Tracker) AcceptLoss(ctx context.Context, op api.AcceptLossRequest, repo
 	}
 	steps := lifecycle.NewSteps(report, op.DryRun)
 	var subjects []string
-	for i, loss := range losses {
+	for _, loss := range losses {
 		subjects = append(subjects, subjectOf(loss))
-		name := fmt.Sprintf("accept report %d, from %s at %s", i+1, loss.Region, loss.At.Format(time.RFC3339))
+		name := fmt.Sprintf("accept the loss of %s in %s at %s", subjectOf(loss), loss.Region, loss.At.Format(time.RFC3339Nano))
 		err := steps.Do(ctx, name, 0, loss.Text, func(ctx context.Context, _ func(uint64)) error { return t.accept(ctx, loss, op.Reason) })
 		if err != nil {
 			return api.Outcome{}, err

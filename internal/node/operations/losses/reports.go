@@ -3,11 +3,13 @@ package losses
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"geomq/geo"
 	"geomq/geo/control"
 	"geomq/internal/admin/api"
+	"geomq/internal/node/service/lifecycle"
 	"geomq/internal/node/service/logs"
 )
 
@@ -28,17 +30,26 @@ func (t *Tracker) Losses(ctx context.Context) (api.LossList, error) {
 		for _, r := range records {
 			part, hasOffsets := t.lostPart(ctx, r)
 			if !hasOffsets {
-				report.Other = append(report.Other, subjectOf(r)+": "+r.Text)
+				report.Other = append(report.Other, describe(r))
 				continue
 			}
 			report.Parts = append(report.Parts, part)
 			report.Lost += part.Lost.Len()
 			report.Republished += part.Republished.Len()
+			report.Deleted += part.Deleted.Len()
 		}
+		slices.SortFunc(report.Parts, func(a, b api.LostPart) int { return strings.Compare(a.Log, b.Log) })
 		list.Reports = append(list.Reports, report)
 	}
 	slices.SortStableFunc(list.Reports, func(a, b api.LossReport) int { return a.Time.Compare(b.Time) })
 	return list, nil
+}
+
+func describe(r control.Record) string {
+	if r.Kind == control.LogEpoch && r.Log == geo.ControlLog(r.Region).Stream() { // its text is about the control log itself
+		return "It may also have lost " + subjectOf(r) + "."
+	}
+	return r.Text
 }
 
 // incidents divides records that are sorted by region and time. A second epoch of a part begins another incident.
@@ -69,10 +80,13 @@ func (t *Tracker) lostPart(ctx context.Context, r control.Record) (api.LostPart,
 		return api.LostPart{}, false
 	}
 	skipped := geo.Ranges{}.Add(gap.Skipped)
-	republished := geo.Common(t.republishedOf(r.Log), geo.Union(skipped, gap.Lost))
-	lost := geo.Union(gap.Lost, republished)
+	affected := geo.Union(skipped, gap.Lost)
+	republished, deleted := t.accountedFor(r.Log)
+	republished = geo.Common(republished, affected)
+	deleted = geo.Common(deleted, affected)
+	lost := geo.Union(gap.Lost, republished, deleted)
 	part := api.LostPart{
-		Log: r.Log, Lost: orEmpty(lost), MayBeLost: orEmpty(geo.Minus(skipped, lost)), Republished: orEmpty(republished),
+		Log: r.Log, Lost: orEmpty(lost), MayBeLost: orEmpty(geo.Minus(skipped, lost)), Republished: orEmpty(republished), Deleted: orEmpty(deleted),
 		Until: r.At, Groups: []string{}, Text: r.Text,
 	}
 	log := t.Workers.Find(id)
@@ -83,10 +97,25 @@ func (t *Tracker) lostPart(ctx context.Context, r control.Record) (api.LostPart,
 		part.Groups = append(part.Groups, backlog.Name)
 	}
 	part.Groups = slices.Compact(part.Groups)
-	if held, err := log.Lookup(ctx); err == nil && gap.Skipped.First > 1 {
-		part.After, _ = held.OriginTime(ctx, gap.Skipped.First-1) // that entry may have expired
-	}
+	part.After = lastTimeBefore(ctx, log, gap.Skipped.First)
 	return part, true
+}
+
+// lastTimeBefore returns the time of the last entry that a log still has before an offset, or zero.
+func lastTimeBefore(ctx context.Context, log *logs.Log, offset geo.Offset) time.Time {
+	held, extent, err := lifecycle.Lookup(ctx, log)
+	if err != nil || extent.Entries == 0 {
+		return time.Time{}
+	}
+	present, err := held.Present(ctx, geo.Range{First: extent.First, Last: min(extent.Last, offset-1)})
+	if err != nil || len(present) == 0 {
+		return time.Time{}
+	}
+	when, err := held.OriginTime(ctx, present[len(present)-1].Last)
+	if err != nil {
+		return time.Time{}
+	}
+	return when
 }
 
 func orEmpty(offsets geo.Ranges) geo.Ranges { return append(geo.Ranges{}, offsets...) }

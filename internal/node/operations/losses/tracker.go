@@ -21,8 +21,8 @@ type Tracker struct {
 	mu       sync.Mutex // guards the fields below
 	reports  map[reportKey]control.Record
 	accepted map[string]bool // by acceptanceKey; an acceptance may be read before its report
-	// republished has the former offsets of the messages that have returned to their logs, by stream.
-	republished map[string]geo.Ranges
+	// These have the former offsets of the messages that have returned to their logs, and of those that were deleted instead, by stream.
+	republished, deleted map[string]geo.Ranges
 }
 
 type reportKey struct {
@@ -34,7 +34,8 @@ type reportKey struct {
 func New(shared *service.Shared, groups Groups) *Tracker {
 	return &Tracker{
 		Shared: shared, groups: groups,
-		reports: map[reportKey]control.Record{}, accepted: map[string]bool{}, republished: map[string]geo.Ranges{},
+		reports: map[reportKey]control.Record{}, accepted: map[string]bool{},
+		republished: map[string]geo.Ranges{}, deleted: map[string]geo.Ranges{},
 	}
 }
 
@@ -48,7 +49,8 @@ func (t *Tracker) Read(r control.Record) {
 	case r.Kind == control.LogRepublished:
 		var again control.Republished
 		if r.Payload.Decode(&again) && again.Group == "" {
-			t.republished[again.Stream] = geo.Union(t.republished[again.Stream], again.Offsets)
+			t.republished[again.Stream] = geo.Union(t.republished[again.Stream], again.Originals())
+			t.deleted[again.Stream] = geo.Union(t.deleted[again.Stream], again.Deleted)
 		}
 	case r.Payload == control.PossibleLoss:
 		t.reports[reportKey{r.Region, r.Key}] = r
@@ -57,10 +59,10 @@ func (t *Tracker) Read(r control.Record) {
 	}
 }
 
-func (t *Tracker) republishedOf(stream string) geo.Ranges {
+func (t *Tracker) accountedFor(stream string) (republished, deleted geo.Ranges) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return t.republished[stream]
+	return t.republished[stream], geo.Minus(t.deleted[stream], t.republished[stream])
 }
 
 // acceptanceKey identifies a report. It includes the time, because a region that was restored can repeat an epoch's number.

@@ -3,6 +3,7 @@ package machine
 import (
 	"maps"
 	"slices"
+	"sort"
 
 	"geomq/geo"
 	"geomq/geo/schedule"
@@ -114,6 +115,23 @@ func (m *Machine) Foreign(region geo.Region, limit int) (tasks []Task) {
 		}
 	}
 	return tasks
+}
+
+// Forget removes the pending messages at some offsets, as if they had never been read. One that is being sent stays until its outcome.
+func (m *Machine) Forget(region geo.Region, offsets geo.Ranges) {
+	o := m.origin(region)
+	var idle []geo.Offset
+	for _, r := range offsets {
+		at := sort.Search(len(o.slots), func(i int) bool { return o.slots[i].offset >= r.First })
+		for ; at < len(o.slots) && o.slots[at].offset <= r.Last; at++ {
+			if s := &o.slots[at]; !s.state.has(dispatched) && !m.InFlight(Position{region, s.offset}) {
+				idle = append(idle, s.offset)
+			}
+		}
+	}
+	for _, offset := range idle { // a removal may move the slots
+		o.remove(offset)
+	}
 }
 
 // Trim forgets the history of a region's log before its first retained offset.
