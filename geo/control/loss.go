@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 
 	"geomq/geo"
+	"geomq/geo/entry"
 )
 
 // Gap describes the offsets that a new epoch has skipped. It is the Record.Gap of a LogEpoch event.
@@ -30,6 +31,8 @@ type Copy struct {
 	From   geo.Offset `json:"from"`
 	Stream string     `json:"stream"`
 	To     geo.Range  `json:"to"`
+	// Newest is the latest of their original timestamps.
+	Newest int64 `json:"newest"`
 }
 
 // Originals returns the former offsets of the messages.
@@ -37,16 +40,17 @@ func (c Copy) Originals() geo.Range {
 	return geo.Range{First: c.From, Last: c.From + c.To.Last - c.To.First}
 }
 
-// Add notes that the message at an offset is now also at another one of a stream.
-func (r *Republished) Add(from geo.Offset, stream string, to geo.Offset) {
+// Add notes that an entry is now also at an offset of a stream.
+func (r *Republished) Add(e *entry.Entry, stream string, to geo.Offset) {
 	if n := len(r.Copies); n > 0 {
 		last := &r.Copies[n-1]
-		if last.Stream == stream && last.To.Last+1 == to && last.Originals().Last+1 == from {
+		if last.Stream == stream && last.To.Last+1 == to && last.Originals().Last+1 == e.Offset {
 			last.To.Last = to
+			last.Newest = max(last.Newest, e.Time)
 			return
 		}
 	}
-	r.Copies = append(r.Copies, Copy{From: from, Stream: stream, To: geo.Range{First: to, Last: to}})
+	r.Copies = append(r.Copies, Copy{From: e.Offset, Stream: stream, To: geo.Range{First: to, Last: to}, Newest: e.Time})
 }
 
 // Originals returns the former offsets of all copies.

@@ -18,9 +18,10 @@
 //
 // # Backpressure and order
 //
-// Nothing blocks a connection or the shard's loop. Beyond the limits of [Config], a publish gets the error 10167, and with a full
-// disk 10023. If it has no reply subject, or too many replies are unsent, it is dropped. A message that needs an offset beyond the
-// part's [Reservation] waits for up to 2 s, and all later ones wait behind it.
+// Nothing blocks the shard's loop. While the intake's queue is long, each publish delays its connection by up to 10 ms. Beyond
+// the limits of [Config], a publish gets the error 10167, and with a full disk 10023. If it has no reply subject, or too many replies
+// are unsent, it is dropped. A message that needs an offset beyond the part's [Reservation] waits for up to 2 s, and all later
+// ones wait behind it.
 //
 // A part stores messages in their order of arrival. As with nats-server, a producer's later messages may be stored after an
 // earlier one was refused. To rule that out, it uses a fast-ingest batch with "fail", an expected sequence, or one whole batch at a time.

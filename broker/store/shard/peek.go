@@ -51,11 +51,11 @@ func PeekRecords(fsys vfs.FS, dir string) ([][]byte, error) {
 func recordsAfter(fsys vfs.FS, dir string, m *manifest) (batches [][]byte, err error) {
 	o := Options{}.withDefaults()
 	o.Logs.FS = fsys
-	entries, err := wal.Peek(o.walOptions(dir, m.WAL), m.Applied)
+	recovered, _, err := wal.Inspect(o.walOptions(dir, m.WAL), m.Applied)
 	if err != nil {
 		return nil, err
 	}
-	for _, e := range entries {
+	for _, e := range recovered.Entries {
 		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) > 0 {
 			records, _ := recordsOf(e.GetData(), new([]byte)) // Open reports an invalid batch
 			batches = append(batches, records)

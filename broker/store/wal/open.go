@@ -56,16 +56,6 @@ func Open(o Options, after Position) (*WAL, Recovered, error) {
 	return w, Recovered{HardState: hs, Entries: r.entries, Torn: r.torn}, nil
 }
 
-// Peek returns the entries that Open would return or salvage, and changes nothing.
-func Peek(o Options, after Position) ([]*raftpb.Entry, error) {
-	r := recovery{options: o, replay: replay{after: after}}
-	if err := r.read(); err != nil {
-		return nil, fmt.Errorf("read the WAL in %s: %w", o.Dir, err)
-	}
-	r.replayFiles()
-	return r.entries, nil
-}
-
 // recovery reads a WAL without changing it. It continues after a loss, to salvage entries.
 type recovery struct {
 	options Options

@@ -34,7 +34,6 @@ type replayBatch struct {
 	*replay
 	publisher *logRun
 	log       *logs.Log
-	held      logs.Stored
 	extent    geo.Extent
 	erased    *erasures
 	// done are the offsets that were republished before, and present those of the batch at which the log has an entry.
@@ -88,14 +87,11 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 	if b.erased, err = svc.erasuresOf(ctx, log.ID); err != nil {
 		return nil, err
 	}
-	for _, earlier := range b.erased.republished {
-		if earlier.Group == r.audience() {
-			b.done = geo.Union(b.done, earlier.Originals())
-		}
-	}
-	if b.held, b.extent, err = lifecycle.Lookup(ctx, log); err != nil {
+	held, extent, err := lifecycle.Lookup(ctx, log)
+	if err != nil {
 		return nil, err
 	}
+	b.extent = extent
 	if log.IsOwn() && log.Leads.Load() && !log.Opened() {
 		return nil, fmt.Errorf("%w: %s is not open yet%s", api.ErrNotReady, log.ID, svc.unopened(log))
 	}
@@ -109,7 +105,7 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 		}
 	}
 	if b.extent.Entries > 0 {
-		if b.present, err = b.held.Present(ctx, hull.Intersect(b.extent.Range())); err != nil {
+		if b.present, err = held.Present(ctx, hull.Intersect(b.extent.Range())); err != nil {
 			return nil, err
 		}
 	}
@@ -119,6 +115,11 @@ func (r *replay) newBatch(ctx context.Context, log *logs.Log, entries []entry.En
 	b.publisher = &logRun{republisher: &republisher{svc: svc}, receivers: map[geo.CommitLog]geo.Epochs{}}
 	b.publisher.returned = control.Republished{Stream: log.ID.Stream(), Group: r.audience(), Undone: r.op.Undo}
 	b.copies = b.erased.copiesIn(hull)
+	for _, c := range b.copies {
+		if c.record.Group == r.audience() {
+			b.done = b.done.Add(c.Originals())
+		}
+	}
 	if len(lost) > 0 {
 		b.publisher.copies, err = svc.findCopies(ctx, log.ID, lost)
 	}
@@ -237,7 +238,7 @@ func (b *replayBatch) rescue(ctx context.Context, r *ledger.Record) error {
 		return b.publish(ctx, r)
 	}
 	b.counts.Repeated++
-	b.publisher.returned.Add(r.Entry.Offset, at.log.Stream(), at.offset)
+	b.publisher.returned.Add(&r.Entry, at.log.Stream(), at.offset)
 	return nil
 }
 
@@ -250,7 +251,7 @@ func (b *replayBatch) publish(ctx context.Context, r *ledger.Record) error {
 		if err != nil {
 			return err
 		}
-		b.publisher.returned.Add(r.Entry.Offset, at.log.Stream(), at.offset)
+		b.publisher.returned.Add(&r.Entry, at.log.Stream(), at.offset)
 		if duplicate {
 			b.counts.Repeated++
 			return nil

@@ -38,7 +38,7 @@ func (index *erasureIndex) deletionsOfCopies(original *entry.Entry, copies []rep
 			continue
 		}
 		stored := entry.Entry{Offset: c.To.First + original.Offset - c.From, Subject: original.Subject, Time: c.record.at.UnixNano()}
-		for _, p := range c.record.later(index.purges[c.Stream]) {
+		for _, p := range c.record.applicable(index.purges[c.Stream]) {
 			if p.covers(&stored) {
 				p.Missed = nil // those are offsets of the copy's log
 				deletions = append(deletions, p)
@@ -48,12 +48,11 @@ func (index *erasureIndex) deletionsOfCopies(original *entry.Entry, copies []rep
 	return deletions
 }
 
-// later returns the purges that may apply to the copies, which excludes those that were undone by making them.
-func (r *republished) later(purges []purgeScope) []purgeScope {
+// applicable returns the purges that may apply to the copies, which excludes those that were undone by making them.
+func (r *republished) applicable(purges []purgeScope) []purgeScope {
 	return slices.DeleteFunc(slices.Clone(purges), func(p purgeScope) bool {
 		isUndone := slices.Contains(r.Undone, p.name()) && p.At.Before(r.at.Add(maxClockSkew))
-		precedesOriginals := p.Subject != "" && p.At.Before(r.at) // or they would not have been republished
-		return p.Before > 0 || isUndone || precedesOriginals
+		return p.Before > 0 || isUndone
 	})
 }
 
@@ -62,16 +61,17 @@ func (index *erasureIndex) erasedCopies(ctx context.Context, held logs.Stored) (
 	for source, records := range index.republished {
 		for i := range records {
 			record := &records[i]
-			x := erasures{purges: record.later(index.purges[source])}
+			x := erasures{purges: record.applicable(index.purges[source])}
 			for _, c := range record.Copies {
-				if c.Stream != held.ID().Stream() || len(x.purges) == 0 {
+				mayCover := func(p purgeScope) bool { return p.At.UnixNano() >= c.Newest }
+				if c.Stream != held.ID().Stream() || !slices.ContainsFunc(x.purges, mayCover) {
 					continue
 				}
 				for e, err := range logs.Entries(ctx, held, c.To) {
 					if err != nil {
 						return nil, err
 					}
-					if x.purged(&entry.Entry{Offset: c.From + e.Offset - c.To.First, Subject: e.Subject}) {
+					if x.purged(&entry.Entry{Offset: c.From + e.Offset - c.To.First, Subject: e.Subject, Time: c.Newest}) {
 						erased = append(erased, e.Offset)
 					}
 				}

@@ -228,7 +228,7 @@ func (run *logRun) one(ctx context.Context, id string) (api.Republished, error) 
 	if again.As, err = run.name(ctx, at); err != nil {
 		return again, err
 	}
-	run.returned.Add(r.Entry.Offset, at.log.Stream(), at.offset)
+	run.returned.Add(&r.Entry, at.log.Stream(), at.offset)
 	if again.Duplicate {
 		run.resent++
 	} else {
