@@ -84,7 +84,7 @@ func TestFenceReturnsExactEnd(t *testing.T) {
 	l := openOrigin(t, b)
 	topics := []geo.Topic{"orders.>"}
 	late := 0
-	for round := range 3 {
+	for round := 0; round < 3 || (late == 0 && round < 30); round++ {
 		before := extentOf(t, l).Last
 		stop := flood(t, b)
 		await(t, func() bool { return extentOf(t, l).Last > before+3000 })
